@@ -1,6 +1,9 @@
 """Anabranch on the cluster, installed as a user installs it: the image, then the chart.
 
 Each worker has one installation for all of its stories, in a namespace of its own.
+
+A story without the mark `nightly` runs for each submission, so it must be short and show what only a cluster can show. The
+`nightly` stories take turns (`harness.turns`), except those that are also marked `every_night`.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ import pytest
 from xdist.scheduler import LoadScopeScheduling
 
 from e2e.installation import Installation, install
+from harness import turns
 from harness.cluster import Cluster, locked
 from harness.cluster_fixtures import is_exclusive
 
@@ -65,8 +69,15 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> OneByOne:
     return OneByOne(config, log)
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """A story bounds each of its own waits; the whole of it is only kept from hanging."""
-    for item in items:
-        if item.path.is_relative_to(HERE) and item.get_closest_marker("timeout") is None:
-            item.add_marker(pytest.mark.timeout(400))
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Runs before other hooks leave stories out, so that the turn of a story does not depend on `-m` or on a resumed run."""
+    stories = [item for item in items if item.path.is_relative_to(HERE)]
+    # A story bounds each of its own waits; the whole of it is only kept from hanging.
+    for story in stories:
+        if story.get_closest_marker("timeout") is None:
+            story.add_marker(pytest.mark.timeout(400))
+    if (turn := os.environ.get(turns.VARIABLE)) and not config.option.keyword:
+        waiting = turns.Turn.parse(turn).waiting(stories)
+        config.hook.pytest_deselected(items=waiting)
+        items[:] = [item for item in items if item not in waiting]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import boto3
+import pytest
 from botocore import UNSIGNED
 from botocore.config import Config
 from botocore.credentials import Credentials
@@ -29,6 +30,8 @@ def role_secret(installation: Installation, who: Identity) -> dict:
     return secret(f"role-{who.name}", entries, **{"anabranch.dev/credentials": "role"})
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_the_usual_roles_reach_only_what_their_rules_name(installation: Installation) -> None:
     # One gateway, because another one can see a new policy a moment later.
     endpoint = endpoints(installation)[0]

@@ -155,6 +155,8 @@ def test_the_kcl_follows_a_step(measured: Installation, tmp_path: Path) -> None:
     print(*(it["spec"]["reason"] for it in reshards(measured, "read")), sep="\n")
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_full_pool_grows_for_a_window_and_an_invalid_window_is_reported(installation: Installation) -> None:
     installation.apply(
         "ShardPool", "growing", {"minReplicas": 1, "maxReplicas": 3, "shardsPerPod": 4, "storage": {"size": "1Gi"}}

@@ -26,6 +26,8 @@ def own(cluster: Cluster) -> Iterator[Installation]:
     cluster.kubectl("delete", "namespace", "--wait=false", "channels")
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_channel_delivers_each_record_once_although_its_worker_dies(cluster: Cluster, own: Installation) -> None:
     with Minio(cluster.state.addresses.host_end) as minio:
         entries = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_ENDPOINT_URL": minio.endpoint}

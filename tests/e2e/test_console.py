@@ -49,6 +49,8 @@ def call(address: str, operation: str, body: dict, cookie: str = "") -> tuple[in
     return response.status, json.loads(response.read() or "{}"), cookie
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_the_plugin_shows_and_changes_the_streams_of_a_namespace(installation: Installation, plugin) -> None:
     installation.stream("shown", 1)
     installation.kinesis().put_record(StreamName="shown", PartitionKey="k", Data=b"hello")
@@ -92,6 +94,8 @@ def test_a_kubernetes_token_allows_what_its_roles_allow(installation: Installati
     assert call(first, "session", {"Token": "wrong"})[0] == 400
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: Installation) -> None:
     installation.stream("loaded", 1, replication={"factor": 3})
     secret = installation.get("secret", "anabranch-credentials")["data"]

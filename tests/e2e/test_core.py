@@ -1,4 +1,4 @@
-"""The story of `make test`, which passes through the chart, the operator, the gateways and replicated shards."""
+"""The main story, which passes through the chart, the operator, the gateways and replicated shards."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from e2e.installation import Installation, process_of
 from e2e.test_autoscaling import LIMITS, SHARD, producer_of
 
 
-@pytest.mark.core
 @pytest.mark.timeout(900)
 def test_an_overloaded_stream_is_split_and_loses_nothing_with_its_leader(installation: Installation) -> None:
     scaling = {"minShards": 1, "maxShards": 4}

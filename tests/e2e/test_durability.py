@@ -71,6 +71,8 @@ def test_what_a_disk_changed_is_repaired_from_another_copy(installation: Install
     assert sum(metric(installation, pod, "anabranch_store_replaced_entries") for pod in damaged) > 0
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_puts_that_are_answered_from_memory_survive_every_process(installation: Installation) -> None:
     installation.stream("quick", 1, durability="Memory", **THREE)
     assert installation.get("datastream", "quick")["status"]["durability"] == "Memory"

@@ -54,6 +54,8 @@ def holder(installation: Installation) -> str:
     return installation.get("lease", "anabranch-operator")["spec"].get("holderIdentity", "")
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_of_two_operators_one_works_and_the_other_takes_over(installation: Installation) -> None:
     installation.stream("led", 2)
     operators = ("--selector", "app.kubernetes.io/component=operator")

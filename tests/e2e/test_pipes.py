@@ -117,6 +117,8 @@ def test_from_latest_is_the_moment_of_the_change_while_no_worker_runs(installati
     installation.until("the later record arrives", lambda: records(installation, "recent") == ["delivered", "after"], 120)
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_pipe_may_be_there_before_its_stream(installation: Installation) -> None:
     installation.stream("followed", 1)
     installation.pipe("early", {"stream": "awaited", "to": {"stream": {"name": "followed"}}})
@@ -125,6 +127,8 @@ def test_a_pipe_may_be_there_before_its_stream(installation: Installation) -> No
     installation.until("the records arrive", lambda: set(records(installation, "followed")) == {"1", "2", "3"})
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_pipe_says_what_is_missing(installation: Installation) -> None:
     installation.stream("orders", 1)
     put(installation, "orders", "1")

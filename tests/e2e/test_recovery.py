@@ -95,7 +95,8 @@ def create_table(installation: Installation, table: str, item: dict) -> str:
     return installation.stream_of_tables()
 
 
-@pytest.mark.parametrize(("factor", "parts"), [(1, 2), pytest.param(3, 16, marks=pytest.mark.nightly)])
+@pytest.mark.nightly
+@pytest.mark.parametrize(("factor", "parts"), [pytest.param(1, 2, marks=pytest.mark.every_night), (3, 16)])
 def test_a_stream_comes_back_from_its_volumes_alone(installation: Installation, factor: int, parts: int) -> None:
     name, spec = f"alone-{factor}", {"replication": {"factor": factor}}
     installation.stream(name, 1, **spec)
@@ -306,7 +307,6 @@ def test_a_released_volume_is_enough_with_a_claim_made_by_hand(installation: Ins
     until_serves(installation, "released", listed, sent)
 
 
-@pytest.mark.nightly
 def test_lease_tables_come_back_with_their_first_use(installation: Installation) -> None:
     dynamodb = installation.client("dynamodb")
     key, table = {"leaseKey": {"S": "shardId-000000000000"}}, {"TableName": "recovered"}

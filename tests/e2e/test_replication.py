@@ -48,6 +48,8 @@ def kill(installation: Installation, pod: str) -> None:
     until_replaced(installation, pod)
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_three_copies_lie_on_three_pods(installation: Installation) -> None:
     installation.stream("copies", 3, **THREE)
     assert place_of(installation, "copies") == {"copies-shards-0 copies-shards-1 copies-shards-2"}
@@ -205,6 +207,8 @@ def test_a_new_pod_takes_its_share_and_scaling_in_moves_the_data_first(installat
     installation.kubectl("delete", "datastream", "moved", "--wait=false")
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_three_copies_lie_in_three_zones_wherever_the_pods_are(installation: Installation) -> None:
     """Five pods on three nodes, each in a zone: some nodes have two, and no shard may have both."""
     installation.pool("zoned", {"replicas": 5, "storage": {"size": "1Gi"}})

@@ -60,6 +60,8 @@ def test_a_stream_that_comes_back_has_its_records_under_their_numbers(installati
     assert put(installation, "returns", 1)
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_stream_that_returns_at_once_is_ready_when_its_pods_stay(installation: Installation) -> None:
     """Kubernetes removes the old pods some seconds after the stream."""
     installation.stream("hasty", 1)
@@ -116,6 +118,8 @@ def test_volumes_grow_under_load_and_no_pod_notices(installation: Installation) 
     assert installation.get("pod", "grown-shards-0")["metadata"]["uid"] == before
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_volume_that_cannot_grow_is_said_and_nothing_that_runs_is_touched(installation: Installation) -> None:
     provisioner = json.loads(installation.cluster.kubectl("get", "storageclasses", "--output", "json"))["items"][0]["provisioner"]
     rigid = {

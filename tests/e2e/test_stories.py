@@ -13,6 +13,8 @@ from e2e.installation import Installation, Load
 pytestmark = pytest.mark.timeout(300)
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_goes_from_a_manifest_to_a_record(installation: Installation) -> None:
     installation.stream("first", 4)
     kinesis = installation.kinesis()
@@ -29,6 +31,8 @@ def test_goes_from_a_manifest_to_a_record(installation: Installation) -> None:
     installation.until("it is told", lambda: "Ready" in told())
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_the_charts_own_test_puts_and_gets_a_record(installation: Installation) -> None:
     done = subprocess.run([*installation.helm, "test", "anabranch"], capture_output=True, text=True, timeout=180)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -74,6 +78,8 @@ def test_fifty_small_streams_share_the_pods_of_one_pool(installation: Installati
     installation.kubectl("delete", "--wait=false", *(f"datastream/{name}" for name in names))
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_limits_of_a_streams_own_are_kept_by_its_pods(installation: Installation) -> None:
     installation.stream("limited", 1, shardLimits={"writeRecordsPerSecond": 5})
     kinesis = installation.kinesis()
@@ -100,6 +106,8 @@ def test_what_the_account_committed_itself_to_is_kept_in_the_cluster(installatio
     installation.until("all gateways know it", lambda: {status() for _ in range(20)} == {"ENABLED"})
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_shards_follow_the_scale_subresource_under_load(installation: Installation) -> None:
     installation.stream("scaled", 2)
     with Load(installation, "scaled") as load:
@@ -110,6 +118,8 @@ def test_shards_follow_the_scale_subresource_under_load(installation: Installati
     load.check()
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_puts_that_name_their_predecessor_succeed_through_reshards(installation: Installation) -> None:
     """Each gateway gets the numbers of the other one, which may know a new shard earlier."""
     installation.stream("chained", 1)
@@ -161,6 +171,8 @@ def test_a_reshard_is_asked_for_by_object_and_by_api(installation: Installation)
     assert len(kinesis.list_shards(StreamName="resharded")["Shards"]) == 4
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 @pytest.mark.exclusive
 def test_puts_and_gets_go_on_without_operator_and_api_server(installation: Installation) -> None:
     assert installation.cluster.state.exists
@@ -208,6 +220,8 @@ def test_refuses_a_bad_manifest_with_what_to_write_instead(installation: Install
         installation.apply("DataStream", "bad", spec)
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_says_of_what_it_cannot_do_what_to_write_instead(installation: Installation) -> None:
     installation.apply("ShardPool", "small", {"replicas": 1})
     installation.apply("DataStream", "three-copies", {"pool": "small", "shards": 1, "replication": {"factor": 3}})
@@ -223,6 +237,8 @@ def test_says_of_what_it_cannot_do_what_to_write_instead(installation: Installat
     installation.kubectl("delete", "shardpool", "small", "--timeout=30s")
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_the_second_stream_of_a_name_is_told_so(installation: Installation) -> None:
     installation.stream("original", 1, streamName="wanted-by-two")
     installation.apply("DataStream", "namesake", {"streamName": "wanted-by-two", "replication": {"factor": 1}})
@@ -231,6 +247,8 @@ def test_the_second_stream_of_a_name_is_told_so(installation: Installation) -> N
     assert installation.condition("original", "Ready")["status"] == "True"
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_a_lost_disk_is_said_loudly_and_not_papered_over(installation: Installation) -> None:
     installation.stream("lost", 1)
     kinesis = installation.kinesis()
@@ -245,6 +263,8 @@ def test_a_lost_disk_is_said_loudly_and_not_papered_over(installation: Installat
     installation.kubectl("delete", "datastream", "lost", "--wait=false")
 
 
+@pytest.mark.nightly
+@pytest.mark.every_night
 def test_deleting_keeps_the_disks_unless_told_otherwise(installation: Installation) -> None:
     for name, policy in (("kept", "Retain"), ("dropped", "Delete")):
         installation.stream(name, 1, deletionPolicy=policy)

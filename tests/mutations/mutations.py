@@ -27,7 +27,7 @@ BUILD_SECONDS = 3600
 CARGO = "tools/setup/cargo.sh"
 #: The folders of `dataplane`, each before those that it uses.
 LAYERS = ("server", "commands", "pipes", "api", "services", "control", "storage", "runtime", "model")
-#: The nightly run names a file in it, which lists the mutations that were noticed before an interruption.
+#: `make release-check` names a file in it, which lists the mutations that were noticed before an interruption.
 PASSED_VARIABLE = "ANABRANCH_PASSED_TESTS"
 
 

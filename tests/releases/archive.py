@@ -12,14 +12,14 @@ from harness.clock import Clock
 
 ARCHIVES = Path(__file__).parent / "archives"
 #: The commit of the last release.
-LAST = "f92d422"
+LAST = "5cd5513"
 #: When the first record of each archive is written: 2026-01-01T00:00:00Z.
 START = 1_767_225_600
 HOUR = 3600
 
 
 def releases(kind: str) -> list[str]:
-    """The releases that have an archive of a `server`, of `pods`, of `pipes` or of a `bucket`."""
+    """The releases that have an archive of a `server`, of `pods`, of `pipes`, of `sites` or of a `bucket`."""
     return sorted(path.name.partition("-")[0] for path in ARCHIVES.glob(f"*-{kind}.tar.xz"))
 
 

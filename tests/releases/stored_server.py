@@ -126,6 +126,15 @@ def reshard(kinesis: Any) -> None:
     change(kinesis, "update_shard_count", "secret", TargetShardCount=2, ScalingType="UNIFORM_SCALING")
 
 
+def scatter(kinesis: Any) -> None:
+    """So many small entries of several shards, in a segment so large, that the next stop regroups it."""
+    change(kinesis, "create_stream", "scattered", ShardCount=4)
+    put(kinesis, "scattered", "large", (1_000_000,) * 5)
+    for n in range(80):
+        records = [{"PartitionKey": "key", "ExplicitHashKey": str(shard << 126), "Data": f"{n}"} for shard in range(4)]
+        assert kinesis.put_records(StreamName="scattered", Records=records)["FailedRecordCount"] == 0
+
+
 def fill_tables_and_pipe(server: Server) -> None:
     """Leaves the pipe behind its source."""
     kinesis, tables = k.client(server), k.client(server, "dynamodb")
@@ -150,7 +159,7 @@ def fill_tables_and_pipe(server: Server) -> None:
 def write(release: str, folder: Path, scratch: Path) -> None:
     """Runs the binary of `release` four times in 35 hours. The last run is killed, so its writes are not flushed."""
     clock = FixedClock(scratch / "clock", START)
-    env = clock.environment() | {"ANABRANCH_TRUST_CLOCK": "true"}
+    env = clock.environment() | {"ANABRANCH_TRUST_CLOCK": "true", "ANABRANCH_LOG": "info,anabranch_store_rocksdb::regroup=debug"}
     server = Server("--no-autoscaling", "--retention-interval=1s", data_dir=folder / "data", env=env)
     kinesis = k.client(server)
 
@@ -167,7 +176,9 @@ def write(release: str, folder: Path, scratch: Path) -> None:
         run_at(10, trims=0)
         reshard(kinesis)
         run_at(25, trims=1)
+        scatter(kinesis)
         run_at(35, trims=2)
+        assert "regrouped segments" in server.log()
         # Trimmed records that came back would now be visible.
         change(kinesis, "increase_stream_retention_period", "expiring", RetentionPeriodHours=168)
         kinesis.delete_stream(StreamName="deleted")

@@ -15,9 +15,10 @@ pytestmark = needs_faketime
 
 
 def test_each_release_has_archives():
-    assert {"31664f8", "743f1a3", "cda7e7b", "f92d422", LAST} <= set(releases("server")) & set(releases("pods"))
-    assert {"cda7e7b", "f92d422", LAST} <= set(releases("bucket"))
-    assert {"f92d422", LAST} <= set(releases("pipes"))
+    assert {"31664f8", "743f1a3", "cda7e7b", "f92d422", "5cd5513", LAST} <= set(releases("server")) & set(releases("pods"))
+    assert {"cda7e7b", "f92d422", "5cd5513", LAST} <= set(releases("bucket"))
+    assert {"f92d422", "5cd5513", LAST} <= set(releases("pipes"))
+    assert {"5cd5513", LAST} <= set(releases("sites"))
 
 
 @pytest.mark.parametrize("release", releases("server"))

@@ -10,7 +10,7 @@ import os
 import tempfile
 from pathlib import Path
 
-from releases import stored_bucket, stored_pipes, stored_pods, stored_server
+from releases import stored_bucket, stored_pipes, stored_pods, stored_server, stored_sites
 from releases.archive import ARCHIVES, built
 
 
@@ -22,7 +22,7 @@ def main() -> None:
     release = arguments.folder or built(arguments.commit)
     os.environ["ANABRANCH_BIN"] = str(release / "bin/anabranch")
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
-    for kind in ("server", "bucket", "pipes", "pods"):
+    for kind in ("server", "bucket", "pipes", "sites", "pods"):
         archive = ARCHIVES / f"{arguments.commit}-{kind}.tar.xz"
         # What a release stored never changes.
         if archive.exists():
@@ -35,6 +35,8 @@ def main() -> None:
                 stored_bucket.write(arguments.commit, Path(folder), Path(scratch))
             elif kind == "pipes":
                 stored_pipes.write(arguments.commit, Path(folder), Path(scratch))
+            elif kind == "sites":
+                stored_sites.write(arguments.commit, Path(folder), Path(scratch))
             else:
                 stored_pods.write(arguments.commit, Path(folder), Path(scratch), release / "source")
         print(f"wrote {archive}")

@@ -30,8 +30,8 @@ def version() -> str:
     return found[1]
 
 
-def name() -> str:
-    return f"localhost/anabranch:{version()}"
+def name(tag: str | None = None) -> str:
+    return f"localhost/anabranch:{tag or version()}"
 
 
 def release_binary() -> Path:
@@ -44,7 +44,7 @@ def release_binary() -> Path:
     return binary
 
 
-def build(target: Path, built: Path, licences: str | None = None) -> tuple[str, str]:
+def build(target: Path, built: Path, licences: str | None = None, tag: str | None = None) -> tuple[str, str]:
     """Make the image from the programs in a folder; its name and digest. `licences` are those of the libraries."""
     programs = [built / name for name in PROGRAMS if (built / name).exists()]
     if built / PROGRAMS[0] not in programs:
@@ -56,7 +56,7 @@ def build(target: Path, built: Path, licences: str | None = None) -> tuple[str, 
         if licences:
             files.append(File("/usr/share/doc/anabranch/THIRD-PARTY-LICENSES", licences.encode()))
         image = Image(
-            name=name(),
+            name=name(tag),
             layers=[_base(programs), Layer(files)],
             entrypoint=["/usr/local/bin/anabranch"],
             user=f"{USER}:{USER}",
@@ -68,7 +68,7 @@ def build(target: Path, built: Path, licences: str | None = None) -> tuple[str, 
                 "org.opencontainers.image.licenses": "Apache-2.0",
             },
         )
-        return name(), write(target, image)
+        return name(tag), write(target, image)
 
 
 def _strip(program: Path, scratch: Path) -> Path:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import datetime
 import json
+import math
 import os
 import shutil
 import subprocess
@@ -52,7 +53,7 @@ class Testbed:
 
     def install_in(self, namespace: str, *values: str) -> Testbed:
         """Another installation of the same chart, with further values."""
-        return Testbed(_release(self.installation.cluster, namespace, self.chart, [*self._values, *values]))
+        return Testbed(install_chart(self.installation.cluster, namespace, self.chart, [*self._values, *values]))
 
     @contextlib.contextmanager
     def temporary(self, namespace: str, *values: str) -> Iterator[Testbed]:
@@ -72,8 +73,12 @@ class Testbed:
         names = self.installation.kubectl("get", "datastreams", "--output", "jsonpath={.items[*].metadata.name}").split()
         return [name for name in names if not name.startswith("anabranch-internal-")]
 
-    def stream(self, name: str, shards: int, room: int = 0, **limits: str) -> float | None:
-        """Three replicas on three pods of its own, with places for twice as many shards, or for `room`.
+    def stream(
+        self, name: str, shards: int, room: int = 0, *, replicas: int = 3, pods: int | None = None, **limits: str
+    ) -> float | None:
+        """A stream with a pod of its own for each replica, and places for twice as many shards, or for `room`.
+
+        With `pods`, each pod has only so many places that the stream needs this number of them.
 
         Deletes all other streams first, because idle pods use the cores and the disk too. Returns the seconds that the
         creation took, or None if the stream was there.
@@ -84,8 +89,9 @@ class Testbed:
         begun = time.monotonic()
         if name not in existing:
             resources = {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "1Gi", **limits}}
-            spec = {"shards": shards, "replication": {"factor": 3}, "shardLimits": UNLIMITED, "deletionPolicy": "Delete"}
-            spec["podTemplate"] = {"shardsPerPod": min(1000, max(100, 2 * shards, room)), "resources": resources}
+            spec = {"shards": shards, "replication": {"factor": replicas}, "shardLimits": UNLIMITED, "deletionPolicy": "Delete"}
+            places = math.ceil(shards * replicas / pods) if pods else min(1000, max(100, 2 * shards, room))
+            spec["podTemplate"] = {"shardsPerPod": places, "resources": resources}
             self.installation.apply("DataStream", name, spec)
         self.until_ready(name)
         if name in existing:
@@ -191,9 +197,14 @@ class Testbed:
 
 @contextlib.contextmanager
 def testbed(chart: Path, values: list[str], keep: bool) -> Iterator[Testbed]:
-    try:
-        cluster = _kept_cluster() if keep else Cluster.made()
+    with running_cluster(keep) as cluster:
         yield Testbed(_installation(cluster, chart, values), chart, values)
+
+
+@contextlib.contextmanager
+def running_cluster(keep: bool) -> Iterator[Cluster]:
+    try:
+        yield _kept_cluster() if keep else Cluster.made()
     finally:
         if keep:
             print(f"bench: the cluster keeps running until --down. KUBECONFIG={KEPT.kubeconfig}", file=sys.stderr)
@@ -227,13 +238,10 @@ def _installation(cluster: Cluster, chart: Path, values: list[str]) -> Installat
     version = repr([(str(it), it.stat().st_mtime_ns) for it in programs])
     installed = record.read_text() if record.exists() else None
     if installed != version:
-        file = cluster.state.directory / "images" / "anabranch.tar"
-        image.build(file, folder)
-        images.load(cluster.state, cluster.programs, file)
-        file.unlink()
+        load_image(cluster, folder)
     if installed is None:
         make_namespace(cluster, NAMESPACE)
-        installation = _release(cluster, NAMESPACE, chart, values)
+        installation = install_chart(cluster, NAMESPACE, chart, values)
     else:
         installation = Installation(cluster, NAMESPACE, [])
         if installed != version:
@@ -242,10 +250,18 @@ def _installation(cluster: Cluster, chart: Path, values: list[str]) -> Installat
     return installation
 
 
-def _release(cluster: Cluster, namespace: str, chart: Path, values: list[str]) -> Installation:
+def load_image(cluster: Cluster, folder: Path, tag: str | None = None) -> None:
+    """Gives every node an image with the binaries in `folder`."""
+    file = cluster.state.directory / "images" / "anabranch.tar"
+    image.build(file, folder, tag=tag)
+    images.load(cluster.state, cluster.programs, file)
+    file.unlink()
+
+
+def install_chart(cluster: Cluster, namespace: str, chart: Path, values: list[str], *helm_flags: str) -> Installation:
     """The image has the version of this checkout, also with the binaries and the chart of another release."""
     settings = (VALUES, f"image.tag={image.version()}", *values)
-    return release(cluster, namespace, *(f"--set={value}" for value in settings), chart=chart)
+    return release(cluster, namespace, *(f"--set={value}" for value in settings), *helm_flags, chart=chart)
 
 
 def _restart(installation: Installation) -> None:

@@ -13,8 +13,13 @@ from bench.comparison.runs import Runs, take_turns
 from bench.comparison.warm_up import Load, WarmLoad
 from bench.replicated.work import Plan
 
-TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 INTERVAL_SECONDS = 0.2
+
+
+def cpu_seconds(pid: int) -> float:
+    """The CPU time of all threads of a process, to the nanosecond. /proc rounds it down to 10 ms."""
+    # Python lacks clock_getcpuclockid(3). This is the number that it returns on Linux.
+    return time.clock_gettime((~pid << 3) | 2)
 
 
 class Usage:
@@ -54,9 +59,10 @@ class Usage:
         for name, pid in self._pids.items():
             try:
                 fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+                seconds = cpu_seconds(pid)
             except OSError:
                 continue
-            self._cpu[name].append((time.monotonic(), (int(fields[11]) + int(fields[12])) / TICKS_PER_SECOND))
+            self._cpu[name].append((time.monotonic(), seconds))
             self._peak_mib[name] = max(self._peak_mib[name], int(fields[21]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20))
 
 

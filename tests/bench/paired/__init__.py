@@ -1,0 +1,1 @@
+"""Compares the CPU time of two builds on one cluster."""

@@ -1,0 +1,106 @@
+"""Compares the CPU time for a record of the working tree with that of a commit: `make compare COMMIT=…`.
+
+Both builds run on one cluster, and take turns under the load generator of the working tree.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import signal
+import statistics
+import sys
+from collections.abc import Callable
+
+from bench.comparison.runs import number
+from bench.comparison.selection import positive
+from bench.paired.builds import Build
+from bench.paired.experiment import Experiment, Side, Turn, warm_experiment
+from bench.paired.ratio import PAIRS_MIN, Ratio, order, verdict
+from bench.paired.row import Row
+from bench.replicated import testbed
+
+TOTAL = "sum, µs for a record"
+FIGURES: dict[str, Callable[[Turn], float]] = {
+    "gateway, µs for a record": lambda turn: turn.gateway_micros,
+    "pods, µs for a record": lambda turn: turn.pod_micros,
+    TOTAL: lambda turn: turn.micros,
+    "records/s": lambda turn: turn.records_per_second,
+}
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="make compare", description=__doc__)
+    Build.add_flags(parser)
+    Row.add_flags(parser)
+    parser.add_argument("--pairs", type=positive, default=12, help="four times as many halve the interval (default: 12)")
+    parser.add_argument("--seconds", type=positive, default=2, help="of the load in a turn (default: 2)")
+    parser.add_argument("--keep", action="store_true", help="keep the cluster and both builds for the next run with --keep")
+    chosen = parser.parse_args()
+    if not (chosen.commit or chosen.binaries or chosen.down):
+        parser.error("name a commit, or a folder with --binaries")
+    if chosen.pairs < PAIRS_MIN or chosen.pairs % 2:
+        parser.error(f"--pairs must be even and at least {PAIRS_MIN}, so that both builds go first equally often")
+    return chosen
+
+
+def compare(experiment: Experiment, pairs: int, seconds: int) -> str:
+    """Runs the turns, and returns the report."""
+    base, tree = experiment.sides
+    turns: dict[Side, list[Turn]] = {base: [], tree: []}
+    begun = {side: side.counters() for side in turns}
+    for count, pair in enumerate(order(base, tree, pairs), start=1):
+        for side in pair:
+            turns[side].append(experiment.turn(side, seconds))
+        old = turns[base][-1].micros
+        new = turns[tree][-1].micros
+        print(f"bench: pair {count} of {pairs}: {number(old)} and {number(new)} µs, ratio {new / old:.3f}", file=sys.stderr)
+
+    lines = [line("", base.title, tree.title, "ratio (95 % interval)")]
+    ratios = {}
+    for name, figure in FIGURES.items():
+        old_figures = [figure(turn) for turn in turns[base]]
+        new_figures = [figure(turn) for turn in turns[tree]]
+        ratios[name] = Ratio.of(new_figures, old_figures)
+        means = (number(statistics.geometric_mean(figures)) for figures in (old_figures, new_figures))
+        lines.append(line(name, *means, str(ratios[name])))
+
+    # Work that a build postpones until after its turn is in no figure above, and shows here.
+    between = {side: side.counters() - begun[side] for side in turns}
+    for side in turns:
+        for turn in turns[side]:
+            between[side] -= turn.used
+    lines.append(line("cores between turns", *(f"{used.cores:.3f}" for used in between.values()), ""))
+    return "\n".join([*lines, "", verdict(ratios[TOTAL])])
+
+
+def line(name: str, old: str, new: str, ratio: str) -> str:
+    return f"{name:26}{old:>14}{new:>14}   {ratio}".rstrip()
+
+
+def main() -> None:
+    # A stop from outside ends as ^C does, through every `with`.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    chosen = parse()
+    if chosen.down:
+        testbed.remove_kept()
+        return
+    row = Row.of(chosen)
+    builds = [Build.named(chosen), Build.of_tree()]
+    if not chosen.keep and testbed.KEPT.exists:
+        print("bench: the cluster of --keep runs beside this measurement; --down removes it", file=sys.stderr)
+    results = sys.stdout
+    with (
+        contextlib.redirect_stdout(sys.stderr),
+        testbed.running_cluster(chosen.keep) as cluster,
+        warm_experiment(cluster, builds, chosen.set, row) as experiment,
+    ):
+        report = compare(experiment, chosen.pairs, chosen.seconds)
+        print(f"\n{row}; {chosen.pairs} pairs of {chosen.seconds} s\n\n{report}\n", file=results, flush=True)
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except (AssertionError, RuntimeError) as error:
+        sys.exit(f"bench: {error}")

@@ -1,0 +1,209 @@
+"""Runs a row with one build or several, in turns, and charges each build for what its turns cause.
+
+A pod keeps working after a load has ended: it regroups and compacts what it has written. So a turn lasts until the gateway and
+the pods are at rest again. That work then counts for the build that caused it, and does not slow the next turn.
+
+Such work comes in large jobs, of which a turn has one more or one less by chance. Where the row allows it, all builds therefore
+get the same number of calls instead of the same time. Their logs grow alike, and their jobs fall into the same pairs of turns.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import re
+import statistics
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from bench.comparison import runs, selection
+from bench.comparison.warm_up import STEP, Speed, until_warm
+from bench.paired.builds import Build, apply_crds
+from bench.paired.row import Row
+from bench.replicated import testbed
+from bench.replicated.usage import cpu_seconds
+from harness.cluster import Cluster
+from harness.waiting import eventually
+
+STREAM = "experiment"
+#: What the workload get-records reads: 100 MB.
+FILL_CALLS = 200
+FILL_SECONDS_MAX = 180
+#: Of the first run, which only finds out how many calls a second the builds take.
+FIRST_CALLS = 32
+#: Longer than the pause between two jobs of regrouping.
+REST_SECONDS = 1.0
+REST_SECONDS_MAX = 120
+REST_POLL_SECONDS = 0.1
+#: A job of regrouping writes 25 MiB a second.
+REST_BYTES_PER_SECOND_MAX = 1 << 20
+#: At rest, the processes use at most this multiple of the cores that they used before any load, and this margin.
+REST_FACTOR = 1.5
+REST_MARGIN_CORES = 0.03
+
+
+@dataclass(frozen=True)
+class Counters:
+    """What the gateway and the shard pods have used until a moment, or between two moments."""
+
+    seconds: float
+    gateway_seconds: float
+    pod_seconds: float
+    written_bytes: int
+
+    def __sub__(self, earlier: Counters) -> Counters:
+        return Counters(
+            self.seconds - earlier.seconds,
+            self.gateway_seconds - earlier.gateway_seconds,
+            self.pod_seconds - earlier.pod_seconds,
+            self.written_bytes - earlier.written_bytes,
+        )
+
+    @property
+    def cpu_seconds(self) -> float:
+        return self.gateway_seconds + self.pod_seconds
+
+    @property
+    def cores(self) -> float:
+        return self.cpu_seconds / self.seconds
+
+
+@dataclass(frozen=True)
+class Turn:
+    """One run of the load, and the work after it. The CPU times are in µs for a record."""
+
+    gateway_micros: float
+    pod_micros: float
+    records_per_second: float
+    used: Counters
+
+    @property
+    def micros(self) -> float:
+        return self.gateway_micros + self.pod_micros
+
+
+class Side:
+    """A build with a new stream. Its processes must stay the same for as long as it is measured."""
+
+    def __init__(self, build: Build, bed: testbed.Testbed, row: Row) -> None:
+        self.title = build.title
+        self._bed = bed
+        self._row = row
+        bed.delete(*bed.streams())
+        bed.stream(STREAM, row.shards, replicas=row.replicas, pods=row.pods)
+        bed.installation.until_gateways_know(STREAM, row.shards)
+        processes = bed.processes(STREAM)
+        self.pod_pids = [processes.pop(pod["metadata"]["name"]) for pod in bed.pods(STREAM)]
+        self.gateway_pids = [pid for name, pid in processes.items() if name != "operator"]
+        if row.pods not in (None, len(self.pod_pids)):
+            raise RuntimeError(f"the stream has {len(self.pod_pids)} pods: choose --pods that divide shards × replicas")
+
+    def fill(self) -> None:
+        self._checked(self._bed.put(STREAM, self._row.shards, FILL_SECONDS_MAX, "--count", str(FILL_CALLS)))
+
+    def run(self, seconds: int, *flags: str) -> dict:
+        """Has no load before the measured time, because the report would not count its records."""
+        return self._checked(self._bed.run(self._row.workload, STREAM, self._row.shards, seconds, *flags, warm_up=0))
+
+    def _checked(self, report: dict) -> dict:
+        if found := runs.troubles([report]):
+            raise RuntimeError(f"a run of {self.title} has failed{found}")
+        return report
+
+    def counters(self) -> Counters:
+        try:
+            gateway_seconds = sum(map(cpu_seconds, self.gateway_pids))
+            pod_seconds = sum(map(cpu_seconds, self.pod_pids))
+            return Counters(time.monotonic(), gateway_seconds, pod_seconds, sum(map(written_bytes, self.pod_pids)))
+        except OSError as error:
+            raise RuntimeError(f"a process of {self.title} has ended") from error
+
+    def idle_cores(self) -> float:
+        """The lowest of three measurements, because the pods may still be finishing their start."""
+        found = []
+        for _ in range(3):
+            before = self.counters()
+            time.sleep(REST_SECONDS)
+            found.append((self.counters() - before).cores)
+        return min(found)
+
+    def until_at_rest(self, cores_max: float) -> Counters:
+        """Returns the counters of the moment when the rest began."""
+        window = collections.deque([self.counters()], maxlen=round(REST_SECONDS / REST_POLL_SECONDS) + 1)
+
+        def is_at_rest() -> bool:
+            window.append(self.counters())
+            used = window[-1] - window[0]
+            is_writing = used.written_bytes > REST_BYTES_PER_SECOND_MAX * used.seconds
+            return used.seconds >= REST_SECONDS and used.cores <= cores_max and not is_writing
+
+        what = f"the rest of {self.title} at {cores_max:.2f} cores"
+        eventually(is_at_rest, seconds=REST_SECONDS_MAX, what=what, pause=REST_POLL_SECONDS)
+        return window[0]
+
+
+class Experiment:
+    """Gives all sides the same runs, from the first one on."""
+
+    def __init__(self, sides: Sequence[Side], row: Row) -> None:
+        self.sides = sides
+        self._row = row
+        self._calls_per_second = FIRST_CALLS / STEP.seconds
+        with ThreadPoolExecutor() as pool:
+            self.rest_cores_max = REST_FACTOR * max(pool.map(Side.idle_cores, sides)) + REST_MARGIN_CORES
+
+    def warm_up(self) -> None:
+        for side in self.sides if self._row.workload == "get-records" else ():
+            side.fill()
+        self._step()
+        if not until_warm(self._step).is_complete:
+            raise RuntimeError("the load is still getting faster")
+        for side in self.sides:
+            side.until_at_rest(self.rest_cores_max)
+
+    def _step(self) -> Speed:
+        reports = [self._run(side, STEP.seconds) for side in self.sides]
+        self._calls_per_second = statistics.harmonic_mean([report["requestsPerSecond"] for report in reports])
+        return Speed(statistics.fmean(map(runs.rate, reports)), statistics.fmean(map(runs.p50, reports)))
+
+    def turn(self, side: Side, seconds: int) -> Turn:
+        before = side.counters()
+        report = self._run(side, seconds)
+        used = side.until_at_rest(self.rest_cores_max) - before
+        records = report["records"]
+        return Turn(1e6 * used.gateway_seconds / records, 1e6 * used.pod_seconds / records, runs.rate(report), used)
+
+    def _run(self, side: Side, seconds: int) -> dict:
+        flags = list(self._row.flags)
+        if self._row.is_counted:
+            flags += ["--count", str(max(1, round(self._calls_per_second * seconds)))]
+        if self._row.workload == "get-records":
+            flags += ["--fill", "0"]
+        return side.run(seconds, *flags)
+
+
+@contextlib.contextmanager
+def warm_experiment(cluster: Cluster, builds: Sequence[Build], values: list[str], row: Row) -> Iterator[Experiment]:
+    """Creates the streams at the same time, so that the pods and the logs of all builds are equally old."""
+    selection.allow_many_connections()
+    is_kept = cluster.state.directory == testbed.KEPT.directory
+    if is_kept:
+        testbed.delete_kept_streams()
+    apply_crds(cluster)
+    beds = [build.install(cluster, values) for build in builds]
+    with ThreadPoolExecutor() as pool:
+        sides = list(pool.map(lambda build, bed: Side(build, bed, row), builds, beds))
+    experiment = Experiment(sides, row)
+    experiment.warm_up()
+    yield experiment
+    # The streams take gigabytes, and their pods would run beside the next benchmark. After a failure they stay, with their logs.
+    if is_kept:
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda bed: bed.delete(STREAM), beds))
+
+
+def written_bytes(pid: int) -> int:
+    return int(re.findall(r"^write_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text(), re.MULTILINE)[0])

@@ -1,0 +1,1 @@
+"""Profiles the gateway and the shard pods under load."""

@@ -7,10 +7,14 @@ export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anab
 
 profile=dev selects_package=
 features=(--package anabranch-features)
+previous=
 for argument in "$@"; do
+  [ "$previous" != --profile ] || profile=$argument
+  previous=$argument
   case $argument in
     --) break ;;
     --release | -r) profile=release ;;
+    --profile=*) profile=${argument#*=} ;;
     -p | --package | --package=*) selects_package=1 ;;
     --test | --test=* | --bin* | --example*) features+=(--test features) ;;
   esac

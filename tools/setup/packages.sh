@@ -9,12 +9,13 @@
 #   packages.sh java     what the Java tests need besides
 #   packages.sh cluster  what the Kubernetes of the tests needs besides its own programs
 #   packages.sh console  what the tests of the console need besides, and the pictures of the documentation
+#   packages.sh perf     what records a profile
 #   packages.sh dist     what compiles Anabranch for 64-bit ARM, and starts the result
 #
 # Exits with 77 if it has no permission to install them. The runner of the tests then skips the part.
 set -euo pipefail
 
-case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|dist}" in
+case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|perf|dist}" in
   # clang and libclang: bindgen reads RocksDB's headers.
   build) packages=(build-essential clang libclang-dev pkg-config) ;;
   # The aws CLI is installed with pip where it is missing.
@@ -36,6 +37,7 @@ case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|di
     packages=(chromium fonts-inter pngquant)
     command -v kubectl >/dev/null || packages+=(kubernetes-client)
     ;;
+  perf) packages=(linux-perf) ;;
   dist) packages=(gcc-aarch64-linux-gnu g++-aarch64-linux-gnu qemu-user-static) ;;
   *) echo "packages.sh: no purpose is called $1" >&2; exit 2 ;;
 esac

@@ -1,49 +1,71 @@
 #!/bin/bash
-# Build an earlier release into the cache, once, and print its folder: release.sh COMMIT
+# Build a commit into the cache, once, and print its folder: release.sh COMMIT [dev|tune]
 #
-# The folder has the binaries in bin/ (dev profile, without the console), and the unchanged sources in source/.
+# The folder has the binaries in bin/, built with our profile of that name, and the unchanged sources in source/.
 set -euo pipefail
 setup=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$setup/../.." && pwd)
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
-name=${1:?usage: release.sh COMMIT}
+name=${1:?usage: release.sh COMMIT [dev|tune]}
+profile=${2:-dev}
 if ! commit=$(git -C "$root" rev-parse --quiet --verify "$name^{commit}"); then
   echo "release.sh: this clone has no commit $name: if it is shallow, run git fetch --unshallow" >&2
   exit 1
 fi
 folder=$cache/releases/${commit:0:7}
+case $profile in
+  dev) output=debug ;;
+  tune) output=tune folder+=-tune ;;
+  *) echo "release.sh: choose the profile dev or tune, and not $profile" >&2; exit 2 ;;
+esac
+work=$cache/releases/work-$profile
 
 # Copies the compiled dependencies. A shared target folder would not do: the binaries of the release have the names of ours.
 seed_target() {
-  local ours=${CARGO_TARGET_DIR:-$cache/target}/debug
-  mkdir -p "$1/debug"
+  local ours=${CARGO_TARGET_DIR:-$cache/target}/$output
+  mkdir -p "$work/target/$output"
   [ -d "$ours/deps" ] || return 0
   # Cargo holds this lock while it writes.
   flock "$ours/.cargo-lock" tar -C "$ours" --format=posix --exclude='*anabranch*' --exclude='*.rcgu.o' -cf - .fingerprint build deps |
-    tar -C "$1/debug" -xf -
+    tar -C "$work/target/$output" -xf -
+}
+
+# Writes only the files that differ from the last commit in this folder, so that Cargo compiles only those again.
+check_out() {
+  mkdir -p "$work/source"
+  GIT_INDEX_FILE=$work/index git -C "$root" --work-tree="$work/source" read-tree -u --reset "$commit"
 }
 
 build() {
-  local work=$folder/work binaries=(anabranch anabranch-operator)
-  echo "setup: compiling the release $name, once" >&2
+  local binaries=(anabranch anabranch-operator) flags=()
+  echo "setup: compiling $name with the $profile profile, once" >&2
   rm -rf "$folder"
   mkdir -p "$folder/source" "$folder/bin"
   git -C "$root" archive "$commit" | tar -C "$folder/source" -xf -
-  cp -a "$folder/source" "$work"
+  # Releases have little in common, so a dev build starts afresh. The commits of an experiment have much.
+  [ "$profile" = tune ] || rm -rf "$work"
+  check_out
   PATH=$("$setup/toolchain.sh"):$PATH
   # shellcheck source=tools/setup/cargo-env.sh
-  . "$setup/cargo-env.sh" dev
-  "$setup/release_workspace.py" "$root" "$work"
-  [ ! -e "$work/tests/bench/Cargo.toml" ] || binaries+=(anabranch-bench)
-  seed_target "$work/target"
-  (cd "$work" && CARGO_TARGET_DIR=$work/target CARGO_INCREMENTAL=0 cargo build --package=our-features "${binaries[@]/#/--package=}")
-  (cd "$work/target/debug" && mv "${binaries[@]}" "$folder/bin")
-  rm -rf "$work"
+  . "$setup/cargo-env.sh" "$profile"
+  "$setup/release_workspace.py" "$root" "$work/source"
+  [ ! -e "$work/source/tests/bench/Cargo.toml" ] || binaries+=(anabranch-bench)
+  if [ "$profile" = dev ]; then
+    flags+=(--package=our-features)
+    export CARGO_INCREMENTAL=0
+  elif ! grep --quiet '^\[profile.tune\]' "$folder/source/Cargo.toml"; then
+    # Up to 0.5.0, the servers for HTTP and gRPC are compiled in this crate.
+    flags+=(--config profile.tune.package.anabranch-server.opt-level=3)
+  fi
+  seed_target
+  (cd "$work/source" && CARGO_TARGET_DIR=$work/target cargo build --profile "$profile" "${flags[@]}" "${binaries[@]/#/--package=}")
+  (cd "$work/target/$output" && cp "${binaries[@]}" "$folder/bin")
+  [ "$profile" = tune ] || rm -rf "$work"
   touch "$folder/.complete"
 }
 
 mkdir -p "$cache/releases"
-exec 9>"$folder.lock"
-flock 9
+exec 9>"$work.lock"
+[ -e "$folder/.complete" ] || flock 9
 [ -e "$folder/.complete" ] || build >&2
 echo "$folder"

@@ -16,8 +16,8 @@ if [ "${ANABRANCH_PROFILE:-dev}" = dev ]; then
     ln --symbolic --force ../debug/anabranch "$target/release/anabranch"
   fi
 else
-  binary=${ANABRANCH_BIN:-$target/release/anabranch}
-  profile="the release profile. For quick rebuilds: make run PROFILE=dev"
+  binary=${ANABRANCH_BIN:-$target/$ANABRANCH_PROFILE/anabranch}
+  profile="the $ANABRANCH_PROFILE profile. For quick rebuilds: make run PROFILE=dev"
 fi
 
 aws=aws

@@ -74,7 +74,7 @@ impl U192 {
 
     /// `count` hexadecimal digits, the lowest of them `from` digits above the lowest digit of the number.
     pub(super) fn hex_digits(self, from: u32, count: u32) -> u64 {
-        debug_assert!(count <= 16, "a field fits a u64");
+        assert!(count <= 16, "a field fits a u64");
         let bit = from * 4;
         let parts = [self.low, self.middle, self.high, 0];
         let part = (bit / 64) as usize;
@@ -114,7 +114,7 @@ impl SequenceNumberText {
     pub const LEN: usize = 56;
 
     pub(super) fn of(number: U192) -> Self {
-        debug_assert!(number.high >> 57 == 1, "the layout starts with a 2");
+        assert!(number.high >> 57 == 1, "the layout starts with a 2");
         // 2^185 ≤ number < 1.5 × 2^185, so each upper half is below 10^19, as `divide` requires.
         let (upper_quotient, remainder) = divide(number.high, number.middle);
         let (lower_quotient, last) = divide(remainder, number.low);
@@ -190,7 +190,7 @@ fn write_eight(value: u64, to: &mut [u8]) {
 const fn divide(upper: u64, lower: u64) -> (u64, u64) {
     /// ⌊(2^128 − 1) ÷ 10^19⌋ − 2^64.
     const RECIPROCAL: u64 = low_half(u128::MAX / TEN_TO_THE_19 as u128 - (1 << 64));
-    debug_assert!(upper < TEN_TO_THE_19, "the quotient fits 64 bits");
+    assert!(upper < TEN_TO_THE_19, "the quotient fits 64 bits");
     let estimate =
         (RECIPROCAL as u128 * upper as u128).wrapping_add((upper as u128) << 64 | lower as u128);
     let mut quotient = high_half(estimate).wrapping_add(1);

@@ -1,5 +1,0 @@
-//! Cargo ignores the build dependencies of a package without a build script.
-
-fn main() {
-    println!("cargo:rerun-if-changed=build.rs");
-}

@@ -220,7 +220,7 @@ impl Tasks {
     ) {
         let known = Arc::clone(known);
         self.spawn("pod address watch", async move {
-            follow_pod_addresses(client, &namespace, |pods, _zones| known.replace(pods)).await;
+            follow_pod_addresses(client, &namespace, &|pods, _zones| known.replace(pods)).await;
         });
     }
 

@@ -201,7 +201,9 @@ async fn serve_admin(
         .await
         .with_context(|| format!("listen on {}", options.admin_listen))?;
     let connections = Connections::new(64, timeouts, tasks.stop_token());
-    let serving = connections.clone().serve(listener, admin.service(), None);
+    let serving = connections
+        .clone()
+        .serve(listener, admin.router().into(), None);
     tasks.spawn_graceful("admin listener", serving);
     Ok(connections)
 }

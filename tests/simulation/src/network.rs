@@ -6,14 +6,13 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use anabranch_domain::PodName;
-use anabranch_net::Connector;
+use anabranch_net::{Connector, Io};
 use anabranch_shard_api::PodAddresses;
-use futures_util::stream::{self, Stream};
+use futures_util::stream::{self, BoxStream};
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
-use tonic::transport::server::Connected;
 use tonic::transport::{Channel, Endpoint};
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -58,15 +57,13 @@ impl Connector for SimulatedNetwork {
 }
 
 /// Accepts connections to this host.
-pub(crate) async fn incoming() -> io::Result<impl Stream<Item = io::Result<Connection>>> {
+pub(crate) async fn incoming() -> io::Result<BoxStream<'static, io::Result<Box<dyn Io>>>> {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
-    Ok(stream::unfold(listener, |listener| async move {
+    Ok(Box::pin(stream::unfold(listener, |listener| async move {
         let accepted = listener.accept().await;
-        Some((
-            accepted.and_then(|(stream, _)| Connection::accepted(stream)),
-            listener,
-        ))
-    }))
+        let connection = accepted.and_then(|(stream, _)| Connection::accepted(stream));
+        Some((connection.map(|it| Box::new(it) as Box<dyn Io>), listener))
+    })))
 }
 
 /// One end of a connection. It holds back what its link drops, and all that follows, until the link works again. The
@@ -141,12 +138,6 @@ impl Connection {
     fn wait(&mut self, time: Duration) {
         self.delay = (!time.is_zero()).then(|| Box::pin(sleep(time)));
     }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = ();
-
-    fn connect_info(&self) -> Self::ConnectInfo {}
 }
 
 impl AsyncRead for Connection {

@@ -126,13 +126,11 @@ impl PodHost {
         }
         self.start_maintenance(&pod, scenario);
         let connections = network::incoming().await?;
-        let stopping = pod.process.requests.stop_token().cancelled_owned();
         let relay = pod.relay(
             Arc::new(SimulatedNetwork),
             network::addresses(&self.catalog.pods),
         );
-        let services = relay.add_to(pod.start_services(anabranch_net::grpc::server()));
-        pod.serve(services.serve_with_incoming_shutdown(connections, stopping));
+        pod.serve(relay.add_to(pod.start_services()), connections);
 
         tokio::select! {
             () = self.stop.notified() => {}

@@ -6,6 +6,7 @@
 use anabranch_catalog::BackupReport;
 use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{Claim, PointName};
+use futures_util::future::BoxFuture;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
@@ -165,21 +166,23 @@ impl BucketStates {
     }
 
     /// Calls `emit` after each change, until the future is dropped. A missing or invalid object gives the default.
-    pub async fn follow(&self, emit: impl Fn(BucketState)) {
-        let filter = Config::default().fields(&format!("metadata.name={BUCKET_STATE}"));
-        let read = |object: &ConfigMap| parse(object).unwrap_or_default().state;
-        let what = "the state of the bucket";
-        follow_all(
-            self.0.clone(),
-            filter,
-            what,
-            ConfigMap::name_any,
-            read,
-            |all| {
-                emit(all.get(BUCKET_STATE).cloned().unwrap_or_default());
-            },
-        )
-        .await;
+    pub fn follow<'a>(&'a self, emit: &'a (dyn Fn(BucketState) + Sync)) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let filter = Config::default().fields(&format!("metadata.name={BUCKET_STATE}"));
+            let read = |object: &ConfigMap| parse(object).unwrap_or_default().state;
+            let what = "the state of the bucket";
+            follow_all(
+                self.0.clone(),
+                filter,
+                what,
+                ConfigMap::name_any,
+                read,
+                |all| {
+                    emit(all.get(BUCKET_STATE).cloned().unwrap_or_default());
+                },
+            )
+            .await;
+        })
     }
 }
 

@@ -66,14 +66,14 @@ impl KubernetesCatalog {
     }
 
     /// Watches the namespace until the future is dropped. During a connection loss, the last snapshot remains valid.
-    pub async fn follow(&self) {
-        watch_objects::follow(&self.shared).await;
+    pub fn follow(&self) -> BoxFuture<'_, ()> {
+        Box::pin(watch_objects::follow(&self.shared))
     }
 
     /// Watches the operator's Lease for the status, until the future is dropped.
-    pub async fn follow_operator(&self, client: kube::Client) {
+    pub fn follow_operator(&self, client: kube::Client) -> BoxFuture<'_, ()> {
         let namespace = &self.shared.config.namespace;
-        self.operator_lease.follow(client, namespace).await;
+        Box::pin(self.operator_lease.follow(client, namespace))
     }
 
     /// Remembers for the status since when each gateway is not ready.

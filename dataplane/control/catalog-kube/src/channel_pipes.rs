@@ -44,21 +44,23 @@ impl ChannelPipes {
     }
 
     /// Keeps [`ChannelStore::streams`] current, until the future is dropped.
-    pub async fn follow(&self) {
-        follow_all(
-            self.guarded.clone(),
-            Config::default().labels(labels::CHANNEL),
-            "the pipes of channels",
-            kube::ResourceExt::name_any,
-            |pipe| {
-                pipe.0
-                    .as_ref()
-                    .ok()
-                    .map(|readable| readable.spec.stream.clone())
-            },
-            |all| drop(self.watched.send_replace(all.clone())),
-        )
-        .await;
+    pub fn follow(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            follow_all(
+                self.guarded.clone(),
+                Config::default().labels(labels::CHANNEL),
+                "the pipes of channels",
+                kube::ResourceExt::name_any,
+                |pipe| {
+                    pipe.0
+                        .as_ref()
+                        .ok()
+                        .map(|readable| readable.spec.stream.clone())
+                },
+                |all| drop(self.watched.send_replace(all.clone())),
+            )
+            .await;
+        })
     }
 
     /// Waits briefly until `shows_write` holds for the watched pipes.

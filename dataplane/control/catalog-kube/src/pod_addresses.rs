@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
 use anabranch_domain::PodName;
+use futures_util::future::BoxFuture;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Config;
@@ -19,34 +20,36 @@ struct SlicePods {
 }
 
 /// Calls `emit` with the addresses and the zones of all shard pods after each change.
-pub async fn follow_pod_addresses(
+pub fn follow_pod_addresses<'a>(
     client: kube::Client,
-    namespace: &str,
-    emit: impl Fn(HashMap<PodName, IpAddr>, HashMap<String, String>),
-) {
-    let api: kube::Api<EndpointSlice> = kube::Api::namespaced(client, namespace);
-    let config = Config::default().labels(SELECTOR);
-    let emit = |slices: &BTreeMap<_, SlicePods>| {
-        emit(
-            slices
-                .values()
-                .flat_map(|it| it.addresses.clone())
-                .collect(),
-            slices.values().flat_map(|it| it.zones.clone()).collect(),
-        );
-    };
-    follow_all(
-        api,
-        config,
-        "endpoints",
-        EndpointSlice::name_any,
-        |slice| SlicePods {
-            addresses: addresses(slice),
-            zones: zones(slice),
-        },
-        emit,
-    )
-    .await;
+    namespace: &'a str,
+    emit: &'a (dyn Fn(HashMap<PodName, IpAddr>, HashMap<String, String>) + Sync),
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let api: kube::Api<EndpointSlice> = kube::Api::namespaced(client, namespace);
+        let config = Config::default().labels(SELECTOR);
+        let emit = |slices: &BTreeMap<_, SlicePods>| {
+            emit(
+                slices
+                    .values()
+                    .flat_map(|it| it.addresses.clone())
+                    .collect(),
+                slices.values().flat_map(|it| it.zones.clone()).collect(),
+            );
+        };
+        follow_all(
+            api,
+            config,
+            "endpoints",
+            EndpointSlice::name_any,
+            |slice| SlicePods {
+                addresses: addresses(slice),
+                zones: zones(slice),
+            },
+            emit,
+        )
+        .await;
+    })
 }
 
 /// The zones by the name of the pod. Kubernetes copies them from the nodes, which a Role of a namespace may not read.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use anabranch_domain::PodName;
+use futures_util::future::BoxFuture;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Config;
@@ -29,29 +30,35 @@ pub struct ReadyPods {
 }
 
 /// Calls `emit` with all ready pods after each change.
-pub async fn follow_ready_pods(client: kube::Client, namespace: &str, emit: impl Fn(ReadyPods)) {
-    let api: kube::Api<EndpointSlice> = kube::Api::namespaced(client, namespace);
-    let config = Config::default().labels(SELECTOR);
-    let emit = |slices: &BTreeMap<_, ReadyPods>| {
-        let mut all = ReadyPods::default();
-        for slice in slices.values().cloned() {
-            all.shard_pods.extend(slice.shard_pods);
-            all.gateways.extend(slice.gateways);
-            all.unready_gateways.extend(slice.unready_gateways);
-            all.zones.extend(slice.zones);
-            all.served_zones.extend(slice.served_zones);
-        }
-        emit(all);
-    };
-    follow_all(
-        api,
-        config,
-        "ready pods",
-        EndpointSlice::name_any,
-        ready_in,
-        emit,
-    )
-    .await;
+pub fn follow_ready_pods<'a>(
+    client: kube::Client,
+    namespace: &'a str,
+    emit: &'a (dyn Fn(ReadyPods) + Sync),
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let api: kube::Api<EndpointSlice> = kube::Api::namespaced(client, namespace);
+        let config = Config::default().labels(SELECTOR);
+        let emit = |slices: &BTreeMap<_, ReadyPods>| {
+            let mut all = ReadyPods::default();
+            for slice in slices.values().cloned() {
+                all.shard_pods.extend(slice.shard_pods);
+                all.gateways.extend(slice.gateways);
+                all.unready_gateways.extend(slice.unready_gateways);
+                all.zones.extend(slice.zones);
+                all.served_zones.extend(slice.served_zones);
+            }
+            emit(all);
+        };
+        follow_all(
+            api,
+            config,
+            "ready pods",
+            EndpointSlice::name_any,
+            ready_in,
+            emit,
+        )
+        .await;
+    })
 }
 
 fn ready_in(slice: &EndpointSlice) -> ReadyPods {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use anabranch_crds::labels;
+use futures_util::future::BoxFuture;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Config;
@@ -16,16 +17,22 @@ const GATEWAY_ENDPOINTS: &str =
     "app.kubernetes.io/part-of=anabranch,app.kubernetes.io/component=gateway";
 
 /// Calls `emit` after each change, with whether the release has turned TLS between pods off.
-pub async fn follow_tls_removal(client: kube::Client, namespace: &str, emit: impl Fn(bool)) {
-    follow_all(
-        kube::Api::<EndpointSlice>::namespaced(client, namespace),
-        Config::default().labels(GATEWAY_ENDPOINTS),
-        "endpoints of the gateways",
-        EndpointSlice::name_any,
-        |slice| slice.labels().contains_key(labels::INTERNAL_TLS),
-        |has_label| emit(is_removed(has_label)),
-    )
-    .await;
+pub fn follow_tls_removal<'a>(
+    client: kube::Client,
+    namespace: &'a str,
+    emit: &'a (dyn Fn(bool) + Sync),
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        follow_all(
+            kube::Api::<EndpointSlice>::namespaced(client, namespace),
+            Config::default().labels(GATEWAY_ENDPOINTS),
+            "endpoints of the gateways",
+            EndpointSlice::name_any,
+            |slice| slice.labels().contains_key(labels::INTERNAL_TLS),
+            |has_label| emit(is_removed(has_label)),
+        )
+        .await;
+    })
 }
 
 /// Neither an uninstalled release nor an additional Service turns TLS off.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use anabranch_crds::labels;
+use futures_util::future::BoxFuture;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -23,37 +24,41 @@ const CONFLICTS_MAX: usize = 3;
 pub type LabelledSecret = (String, Value);
 
 /// Watches the labelled Secrets until the future is dropped. Calls `emit` with all of them after each change.
-pub async fn follow_secrets(
+pub fn follow_secrets<'a>(
     client: kube::Client,
-    namespace: &str,
-    emit: impl Fn(Vec<LabelledSecret>),
-) {
-    let api: kube::Api<Secret> = kube::Api::namespaced(client, namespace);
-    // Roles have their own value, because `kubectl anabranch` and earlier releases take every other Secret for a key.
-    let config = Config::default().labels(&format!("{} in (true,role)", labels::CREDENTIALS));
-    let emit = |all: &BTreeMap<_, _>| emit(all.clone().into_iter().collect());
-    follow_all(api, config, "access keys", Secret::name_any, fields, emit).await;
+    namespace: &'a str,
+    emit: &'a (dyn Fn(Vec<LabelledSecret>) + Sync),
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let api: kube::Api<Secret> = kube::Api::namespaced(client, namespace);
+        // Roles have their own value, because `kubectl anabranch` and earlier releases take every other Secret for a key.
+        let config = Config::default().labels(&format!("{} in (true,role)", labels::CREDENTIALS));
+        let emit = |all: &BTreeMap<_, _>| emit(all.clone().into_iter().collect());
+        follow_all(api, config, "access keys", Secret::name_any, fields, emit).await;
+    })
 }
 
 /// Watches one Secret until the future is dropped. Calls `emit` with its fields, or with `None` if it does not exist.
-pub async fn follow_secret(
+pub fn follow_secret<'a>(
     client: kube::Client,
-    namespace: &str,
-    name: &str,
-    emit: impl Fn(Option<&Value>),
-) {
-    let api: kube::Api<Secret> = kube::Api::namespaced(client, namespace);
-    let config = Config::default().fields(&format!("metadata.name={name}"));
-    let emit = |all: &BTreeMap<String, Value>| emit(all.get(name));
-    follow_all(
-        api,
-        config,
-        "the access key",
-        Secret::name_any,
-        fields,
-        emit,
-    )
-    .await;
+    namespace: &'a str,
+    name: &'a str,
+    emit: &'a (dyn Fn(Option<&Value>) + Sync),
+) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let api: kube::Api<Secret> = kube::Api::namespaced(client, namespace);
+        let config = Config::default().fields(&format!("metadata.name={name}"));
+        let emit = |all: &BTreeMap<String, Value>| emit(all.get(name));
+        follow_all(
+            api,
+            config,
+            "the access key",
+            Secret::name_any,
+            fields,
+            emit,
+        )
+        .await;
+    })
 }
 
 /// Adds those of `entries` that a Secret lacks, and returns all its entries. Never replaces one.

@@ -4,9 +4,14 @@ mod codec;
 mod compression;
 mod zones;
 
+use std::io;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use tonic::service::Routes;
 use tonic::transport::{Endpoint, Server};
 
 pub use self::codec::SizedCodec;
@@ -14,6 +19,7 @@ pub use self::compression::padding;
 pub use self::zones::{
     Compressing, Crossing, Forwarded, Route, Traffic, ZoneChannel, register_zone_metrics,
 };
+use crate::Io;
 
 /// The timeout is short, because pods are in the same cluster: retrying a slow attempt is faster than waiting for it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,7 +48,17 @@ pub fn endpoint(url: String) -> Result<Endpoint, Status> {
         .max_frame_size(FRAME_BYTES_MAX))
 }
 
-/// The server of a shard pod, for gateways, the operator and other shard pods.
+/// Runs the server of a shard pod, for gateways, the operator and other shard pods. After `stop`, the open calls finish.
+pub fn serve(
+    services: Routes,
+    connections: BoxStream<'static, io::Result<Box<dyn Io>>>,
+    stop: CancellationToken,
+) -> BoxFuture<'static, Result<(), tonic::transport::Error>> {
+    let router = server().add_routes(services);
+    Box::pin(router.serve_with_incoming_shutdown(connections, stop.cancelled_owned()))
+}
+
+/// The server's end of a connection.
 pub fn server() -> Server {
     Server::builder()
         .tcp_nodelay(true)

@@ -7,6 +7,7 @@ mod certificate_metrics;
 mod connection_metrics;
 mod connector;
 pub mod grpc;
+mod handler;
 mod head_timeout;
 mod idle_timeout;
 mod internal_tls;
@@ -20,8 +21,9 @@ pub use bind::bind;
 pub use certificate_metrics::CertificateMetrics;
 pub use connection_metrics::ConnectionMetrics;
 pub use connector::{Connector, Tcp};
+pub use handler::RequestHandler;
 pub use internal_tls::{
-    InternalTls, InternalTlsArgs, InternalTlsMode, InternalTlsOptions, connector_for, incoming,
+    InternalTls, InternalTlsArgs, InternalTlsMode, InternalTlsOptions, Io, connector_for, incoming,
 };
 pub use listener::{ClientTimeouts, Connections};
 pub use log_limit::LogLimit;

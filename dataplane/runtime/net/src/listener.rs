@@ -5,19 +5,14 @@
 //! caller provides the request handler. Invariant: at most `connections_max` connections are open. Further ones wait in
 //! the backlog.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::http::{Request, Response};
-use hyper::body::Incoming;
-use hyper::service::Service;
+use futures_util::future::BoxFuture;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
@@ -26,8 +21,10 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use crate::handler::RequestHandler;
 use crate::head_timeout::HeadTimer;
 use crate::idle_timeout::IdleTimeout;
+use crate::internal_tls::Io;
 use crate::tls::TlsFiles;
 use crate::watched_file::WatchedFile;
 
@@ -54,23 +51,6 @@ pub struct ClientTimeouts {
     pub request_head_max: Duration,
     /// Without a byte in either direction.
     pub idle_max: Duration,
-}
-
-/// Handles the requests of a connection.
-pub trait RequestHandler:
-    Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future: Send>
-    + Clone
-    + Send
-    + 'static
-{
-}
-
-impl<T> RequestHandler for T where
-    T: Service<Request<Incoming>, Response = Response<Body>, Error = Infallible, Future: Send>
-        + Clone
-        + Send
-        + 'static
-{
 }
 
 /// Connections of several listeners that share one limit.
@@ -100,10 +80,19 @@ impl Connections {
     }
 
     /// Serves connections from `listener` until stopped.
-    pub async fn serve(
+    pub fn serve(
         self,
         listener: TcpListener,
-        handler: impl RequestHandler,
+        handler: RequestHandler,
+        tls: Option<Arc<WatchedFile<TlsFiles>>>,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept_until_stop(listener, handler, tls))
+    }
+
+    async fn accept_until_stop(
+        self,
+        listener: TcpListener,
+        handler: RequestHandler,
         tls: Option<Arc<WatchedFile<TlsFiles>>>,
     ) {
         while let Some(socket) = self.accept(&listener).await {
@@ -116,7 +105,7 @@ impl Connections {
             self.tasks.spawn(async move {
                 let _slot = slot;
                 match tls {
-                    None => serve_connection(socket, handler, &connections).await,
+                    None => serve_connection(Box::new(socket), handler, &connections).await,
                     Some(tls) => serve_tls(socket, handler, &tls, &connections).await,
                 }
             });
@@ -186,23 +175,19 @@ fn is_of_one_connection(error: &io::Error) -> bool {
 
 async fn serve_tls(
     socket: TcpStream,
-    handler: impl RequestHandler,
+    handler: RequestHandler,
     tls: &WatchedFile<TlsFiles>,
     connections: &Connections,
 ) {
     let acceptor = TlsAcceptor::from(tls.current());
     match timeout(TLS_HANDSHAKE_MAX, acceptor.accept(socket)).await {
-        Ok(Ok(stream)) => serve_connection(stream, handler, connections).await,
+        Ok(Ok(stream)) => serve_connection(Box::new(stream), handler, connections).await,
         Ok(Err(error)) => debug!(%error, "TLS handshake failed"),
         Err(_) => debug!("TLS handshake timed out"),
     }
 }
 
-async fn serve_connection(
-    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    handler: impl RequestHandler,
-    connections: &Connections,
-) {
+async fn serve_connection(stream: Box<dyn Io>, handler: RequestHandler, connections: &Connections) {
     let stream = IdleTimeout::new(stream, connections.timeouts.idle_max);
     let head_timer = HeadTimer::new(stream.reads(), connections.waiting.subscribe());
     let builder = connection_builder(head_timer, connections.timeouts);
@@ -245,7 +230,7 @@ fn connection_builder(
 
 #[cfg(test)]
 mod tests {
-    use hyper::service::service_fn;
+    use axum::response::Response;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
     use tokio::time::{Instant, sleep};
 
@@ -264,10 +249,10 @@ mod tests {
         let (client, server) = tokio::io::duplex(4096);
         let slot = connections.slot().await;
         let connections = connections.clone();
-        let handler = service_fn(|_| async { Ok::<_, Infallible>(Response::new(Body::empty())) });
+        let handler = RequestHandler::new(|_| Box::pin(async { Ok(Response::default()) }));
         tokio::spawn(async move {
             let _slot = slot;
-            serve_connection(server, handler, &connections).await;
+            serve_connection(Box::new(server), handler, &connections).await;
         });
         client
     }

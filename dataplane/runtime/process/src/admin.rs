@@ -10,7 +10,6 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use hyper_util::service::TowerToHyperService;
 use prometheus::{Encoder, Registry, TextEncoder};
 
 use crate::deprecated_metrics::with_deprecated_names;
@@ -36,14 +35,9 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// The router as a hyper service.
-    pub fn service(self) -> TowerToHyperService<Router> {
-        self.service_with(AdminPages::new())
-    }
-
     /// Serves `pages` at the same port.
-    pub fn service_with(self, pages: AdminPages) -> TowerToHyperService<Router> {
-        TowerToHyperService::new(self.router().merge(pages))
+    pub fn service_with(self, pages: AdminPages) -> Router {
+        self.router().merge(pages)
     }
 
     /// Like [`Admin::service_with`]. `/healthz` fails while `liveness` returns a reason to restart the process.
@@ -51,8 +45,8 @@ impl Admin {
         self,
         pages: AdminPages,
         liveness: impl Fn() -> Result<(), String> + Clone + Send + Sync + 'static,
-    ) -> TowerToHyperService<Router> {
-        TowerToHyperService::new(self.router_with(liveness).merge(pages))
+    ) -> Router {
+        self.router_with(liveness).merge(pages)
     }
 
     /// A page without a body. Its status is 204 while `holds` returns true, and 503 otherwise.

@@ -25,4 +25,4 @@ pub use latency_buckets::LATENCY_BUCKETS_SECONDS;
 pub use logging::{LogFormat, LogOptions};
 pub use state_cache::StateCache;
 pub use stop_signal::stop_signal;
-pub use tasks::{TaskFailure, Tasks, abort_on_panic};
+pub use tasks::{TaskFailure, Tasks, abort_on_panic, run_main};

@@ -7,6 +7,8 @@ use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -20,6 +22,9 @@ pub enum TaskFailure {
     #[error("the background task \"{0}\" has ended unexpectedly")]
     Ended(&'static str),
 }
+
+/// All tasks have one type, because Tokio's code for a task is compiled again for each type of future.
+type Task = BoxFuture<'static, ()>;
 
 /// A group of tasks that stop together. Clones refer to the same group.
 #[derive(Clone, Debug, Default)]
@@ -54,10 +59,7 @@ impl Tasks {
 
     /// Runs a task that never ends, and drops it when the group stops.
     pub fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        let task = self.stop_token().run_until_cancelled_owned(Box::pin(task));
-        self.spawn_graceful(name, async move {
-            task.await;
-        });
+        self.supervise(name, self.until_stop(Box::pin(task)));
     }
 
     /// Runs a task that may end, and drops it when the group stops. Only its panic is a failure.
@@ -66,11 +68,7 @@ impl Tasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        let task = Box::pin(task);
-        self.spawn(name, async move {
-            task.await;
-            std::future::pending::<()>().await;
-        });
+        self.spawn(name, then_pending(Box::pin(task)));
     }
 
     /// Runs a task that ends by itself after [`Self::stop_token`] is cancelled.
@@ -79,6 +77,17 @@ impl Tasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
+        self.supervise(name, Box::pin(task));
+    }
+
+    fn until_stop(&self, task: Task) -> Task {
+        let task = self.stop_token().run_until_cancelled_owned(task);
+        Box::pin(async move {
+            task.await;
+        })
+    }
+
+    fn supervise(&self, name: &'static str, task: Task) {
         let running = tokio::spawn(task);
         let group = self.clone();
         self.tracker.spawn(async move {
@@ -117,6 +126,22 @@ impl Tasks {
         self.tracker.close();
         self.tracker.wait()
     }
+}
+
+fn then_pending(task: Task) -> Task {
+    Box::pin(async move {
+        task.await;
+        std::future::pending::<()>().await;
+    })
+}
+
+/// Runs the main task of a server. With one thread, the whole scheduler is part of `block_on`, so it is compiled in this crate,
+/// which every profile optimises.
+pub fn run_main(
+    runtime: &Runtime,
+    main: LocalBoxFuture<'_, anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    runtime.block_on(main)
 }
 
 /// Aborts the process if `task` panics. Use it for a task outside any group, without which callers would wait forever: the

@@ -79,7 +79,7 @@ fn follow_access_keys(
     let namespace = options.cluster.namespace.clone();
     let state_cache = options.state_cache();
     tasks.spawn("access key watch", async move {
-        follow_secrets(client, &namespace, |secrets| {
+        follow_secrets(client, &namespace, &|secrets| {
             state_cache.save(KEYS, &secrets);
             followed.replace(secrets);
         })

@@ -58,7 +58,7 @@ async fn follow_owner(
     shards: Arc<ShardRegistry>,
 ) {
     let (sender, mut claims) = watch::channel(None);
-    let following = states.follow(|state: BucketState| {
+    let publish = |state: BucketState| {
         let is_usable = state.url == url && state.is_on_all_pods;
         let claim = state
             .claim
@@ -68,7 +68,8 @@ async fn follow_owner(
                 is_superseded: state.report.status.is_superseded,
             });
         sender.send_if_modified(|known| std::mem::replace(known, claim) != claim);
-    });
+    };
+    let following = states.follow(&publish);
 
     let checking = async {
         let mut failures = 0_u32;

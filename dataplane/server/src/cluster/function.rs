@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anabranch_client::command::{Failure, Outcome};
 use anabranch_pipes::{FunctionHost, FunctionSettings, Runtimes};
-use anabranch_process::stop_signal;
+use anabranch_process::{run_main, stop_signal};
 use tokio::time::sleep;
 use tracing::info;
 
@@ -19,7 +19,8 @@ const RESPONSE_TIME: Duration = Duration::from_millis(500);
 /// Serves the function until SIGTERM or ^C.
 pub fn run_function(options: &FunctionOptions) -> Result<Outcome, Failure> {
     let threads = options.process.worker_threads.unwrap_or(1);
-    runtime::for_server(Some(threads))?.block_on(serve(options))?;
+    let runtime = runtime::for_server(Some(threads))?;
+    run_main(&runtime, Box::pin(serve(options)))?;
     Ok(Outcome::Done)
 }
 

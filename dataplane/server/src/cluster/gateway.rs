@@ -20,7 +20,9 @@ use anabranch_client::command::{Failure, Outcome};
 use anabranch_console::TokenReviewer;
 use anabranch_gateway::{Gateway, Services};
 use anabranch_net::{CertificateMetrics, Connections, TlsFiles, WatchedFile, connector_for, grpc};
-use anabranch_process::{Admin, AdminPages, SystemClock, SystemEntropy, Tasks, stop_signal};
+use anabranch_process::{
+    Admin, AdminPages, SystemClock, SystemEntropy, Tasks, run_main, stop_signal,
+};
 use anabranch_shard_api::{KeyRotation, KnownAddresses, PodAddresses, RemoteShards, ShardPods};
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
@@ -48,7 +50,8 @@ type Certificate = Arc<WatchedFile<TlsFiles>>;
 /// Runs a gateway until SIGTERM or ^C.
 pub fn run_gateway(options: &GatewayOptions) -> Result<Outcome, Failure> {
     options.validate()?;
-    runtime::for_pod(options.process.worker_threads)?.block_on(run_until_stop(options))?;
+    let runtime = runtime::for_pod(options.process.worker_threads)?;
+    run_main(&runtime, Box::pin(run_until_stop(options)))?;
     Ok(Outcome::Done)
 }
 
@@ -209,7 +212,7 @@ fn watch_pod_addresses(
     let watched = Arc::clone(&known);
     tasks.spawn("pod address watch", async move {
         // The zones come from the watch of the ready pods, which also has that of this gateway.
-        follow_pod_addresses(client, &namespace, |pods, _zones| {
+        follow_pod_addresses(client, &namespace, &|pods, _zones| {
             let by_name: HashMap<_, _> = pods
                 .iter()
                 .map(|(pod, address)| (pod.as_str(), *address))
@@ -238,7 +241,7 @@ fn watch_reach(
     let connected = clients.clone();
     tasks.spawn("ready pod watch", async move {
         let own_name = gateways::own_name();
-        follow_ready_pods(client, &namespace, |ready| {
+        follow_ready_pods(client, &namespace, &|ready| {
             addresses.replace_zones(&own_name, &ready.zones);
             catalog.report_readiness(&ready);
             let before = watched.note_ready(ready.clone());
@@ -279,7 +282,7 @@ fn follow_cluster(
         let catalog = Arc::clone(catalog);
         tasks.spawn("backup report watch", async move {
             states
-                .follow(|state| catalog.report_backup(state.report))
+                .follow(&|state| catalog.report_backup(state.report))
                 .await;
         });
     }
@@ -409,7 +412,7 @@ async fn serve_admin(
             options.resources.client_timeouts(),
             process.requests.stop_token(),
         );
-        let service = admin.clone().service_with(pages);
+        let service = admin.clone().service_with(pages).into();
         process
             .requests
             .spawn_graceful("admin listener", connections.serve(listener, service, tls));

@@ -74,7 +74,7 @@ fn note_running_restore(keeper: &ClockKeeper, state: &BucketState) {
 /// Tells the clock of restores, for a pod that has started while the operator was still choosing the point. Runs until dropped.
 pub(super) async fn follow_restores(states: BucketStates, keeper: ClockKeeper) {
     let note = |state: BucketState| note_running_restore(&keeper, &state);
-    states.follow(note).await;
+    states.follow(&note).await;
 }
 
 /// The history of `clock`, as this pod sends it to the [`inherit`] of another pod.

@@ -16,7 +16,9 @@ use anabranch_domain::PodName;
 use anabranch_net::{
     CertificateMetrics, ConnectionMetrics, Connector, connector_for, grpc, incoming,
 };
-use anabranch_process::{AdminPages, Clock as _, SystemClock, SystemEntropy, stop_signal};
+use anabranch_process::{
+    AdminPages, Clock as _, SystemClock, SystemEntropy, run_main, stop_signal,
+};
 use anabranch_raft::Peers;
 use anabranch_shard::{
     Elections, ServedShards, ShardLimits, ShardManifest, ShardRegistry, StoreMetrics, Throttles,
@@ -48,7 +50,8 @@ const SETTINGS_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Runs a shard pod until SIGTERM or ^C.
 pub fn run_shard_pod(options: &ShardOptions) -> Result<Outcome, Failure> {
     options.storage.validate()?;
-    runtime::for_pod(options.process.worker_threads)?.block_on(run_until_stop(options))?;
+    let runtime = runtime::for_pod(options.process.worker_threads)?;
+    run_main(&runtime, Box::pin(run_until_stop(options)))?;
     Ok(Outcome::Done)
 }
 
@@ -140,10 +143,8 @@ async fn run_until_stop(options: &ShardOptions) -> anyhow::Result<()> {
     let relay = network.relay(&pod);
     start_background_tasks(options, &pod, network, keeper, readiness).await?;
 
-    let connections = incoming(listener, tls, connection_metrics);
-    let stopping = pod.process.requests.stop_token().cancelled_owned();
-    let services = relay.add_to(pod.start_services(grpc::server()).add_service(backup));
-    pod.serve(services.serve_with_incoming_shutdown(connections, stopping));
+    let services = relay.add_to(pod.start_services().add_service(backup));
+    pod.serve(services, incoming(listener, tls, connection_metrics));
     info!(listen = %listening, pod = %options.pod_name, "ready");
 
     let outcome = pod.process.until_stop(signal).await;
@@ -249,7 +250,7 @@ async fn serve_admin(
         let service = admin.service_with_liveness(AdminPages::new(), shards::liveness(&pod.shards));
         let requests = &pod.process.requests;
         let connections = admin_connections(ADMIN_TIMEOUTS, requests.stop_token());
-        let serving = connections.serve(bind(address).await?, service, None);
+        let serving = connections.serve(bind(address).await?, service.into(), None);
         requests.spawn_graceful("admin listener", serving);
     }
     Ok(readiness)
@@ -338,7 +339,7 @@ fn watch_pod_addresses(
     let own_name = options.pod_name.clone();
     let registry = Arc::clone(&pod.shards.registry);
     let following = async move {
-        follow_pod_addresses(client, &namespace, |pods, zones| {
+        follow_pod_addresses(client, &namespace, &|pods, zones| {
             addresses.replace_zones(own_name.as_str(), &zones);
             let was_deleted = addresses.pods().contains(&own_name) && !pods.contains_key(&own_name);
             addresses.replace(pods);

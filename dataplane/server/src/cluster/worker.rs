@@ -12,7 +12,7 @@ use anabranch_crds::Secrets;
 use anabranch_crds::desired_pipe::function_object_name;
 use anabranch_pipes::memory_limit;
 use anabranch_pipes::{ConfiguredPipe, Environment, Reports, Worker, WorkerSettings, http_client};
-use anabranch_process::{Admin, stop_signal};
+use anabranch_process::{Admin, run_main, stop_signal};
 use prometheus::Registry;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -33,8 +33,11 @@ pub fn run_worker(options: &WorkerOptions) -> Result<Outcome, Failure> {
     };
     let kinesis = kinesis.with_route(Route::Local);
     // Unlike a server, a worker gives freed memory back: its budget counts only what is in use.
-    runtime::build(options.process.worker_threads)?
-        .block_on(run_until_stop(options, Arc::new(kinesis)))?;
+    let runtime = runtime::build(options.process.worker_threads)?;
+    run_main(
+        &runtime,
+        Box::pin(run_until_stop(options, Arc::new(kinesis))),
+    )?;
     Ok(Outcome::Done)
 }
 
@@ -136,7 +139,7 @@ async fn serve_metrics(
         readiness: Arc::new(|| Ok(())),
     };
     let connections = admin_connections(ADMIN_TIMEOUTS, process.requests.stop_token());
-    let serving = connections.serve(bind(address).await?, admin.service(), None);
+    let serving = connections.serve(bind(address).await?, admin.router().into(), None);
     process.requests.spawn_graceful("admin listener", serving);
     Ok(())
 }
@@ -148,7 +151,7 @@ async fn follow_access_key(
     secret: String,
     kinesis: Arc<Kinesis>,
 ) {
-    follow_secret(client, &namespace, &secret, |fields| {
+    follow_secret(client, &namespace, &secret, &|fields| {
         let text = |name: &str| Some(fields?.get(name)?.as_str()?.to_owned());
         let Some((id, secret_access_key)) = text("accessKeyId").zip(text("secretAccessKey")) else {
             warn!(

@@ -37,7 +37,7 @@ pub(crate) async fn open_and_answer_probes(
 
     let stop = CancellationToken::new();
     let connections = admin_connections(TIMEOUTS, stop.clone());
-    let serving = connections.serve(bind(address).await?, admin.service(), None);
+    let serving = connections.serve(bind(address).await?, admin.router().into(), None);
     let opening = async {
         let _stop_serving = stop.drop_guard();
         store.open().await

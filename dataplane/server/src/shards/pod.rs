@@ -1,19 +1,19 @@
 //! Makes the shards on one disk a member of a cluster: it serves them over gRPC, holds their elections and stops them in order.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::{PodName, ReplicaId};
-use anabranch_net::Connector;
-use anabranch_net::grpc::Compressing;
+use anabranch_net::{Connector, Io, grpc};
 use anabranch_process::Entropy;
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{Elections, ShardManifest, ShardServer};
 use anabranch_shard_api::{PodAddresses, Relay};
 use anabranch_store::Store;
 use anyhow::Context as _;
-use tonic::transport::Server;
-use tonic::transport::server::Router;
+use futures_util::stream::BoxStream;
+use tonic::service::Routes;
 use tracing::{error, info, warn};
 
 use super::Shards;
@@ -79,8 +79,8 @@ impl Pod {
         Relay::new(connector, addresses, stop, move |pod| peers.test_link(pod))
     }
 
-    /// Starts the elections, and adds the gRPC services for gateways, the operator and other pods to `server`.
-    pub fn start_services(&self, mut server: Server) -> Router {
+    /// Starts the elections, and returns the gRPC services for gateways, the operator and other pods.
+    pub fn start_services(&self) -> Routes {
         let raft = RaftServer::new(
             Arc::clone(&self.identity.peers),
             Arc::clone(&self.shards.registry) as _,
@@ -89,25 +89,23 @@ impl Pod {
         let electing = self.elections().lead_leaderless_shards();
         self.process.background.spawn("elections", electing);
 
-        let shards = self.shard_server();
-        server
-            .add_service(shards.archive_service())
-            .add_service(Compressing(shards.into_service()))
-            .add_service(Compressing(raft.into_service()))
+        let services = self.shard_server().add_to(Routes::default());
+        raft.add_to(services)
     }
 
-    /// Supervises the gRPC server. `serving` must end when the requests of the process stop.
+    /// Serves `services` until the requests of the process stop.
     pub fn serve(
         &self,
-        serving: impl Future<Output = Result<(), tonic::transport::Error>> + Send + 'static,
+        services: Routes,
+        connections: BoxStream<'static, io::Result<Box<dyn Io>>>,
     ) {
-        self.process
-            .requests
-            .spawn_graceful("gRPC server", async move {
-                if let Err(error) = serving.await {
-                    error!(%error, "cannot serve gRPC");
-                }
-            });
+        let requests = &self.process.requests;
+        let serving = grpc::serve(services, connections, requests.stop_token());
+        requests.spawn_graceful("gRPC server", async move {
+            if let Err(error) = serving.await {
+                error!(%error, "cannot serve gRPC");
+            }
+        });
     }
 
     /// Moves the leaders before it rejects requests, so that writes continue at the new leaders without an error.

@@ -21,7 +21,7 @@ use std::pin::pin;
 use anabranch_catalog::manifests;
 use anabranch_client::command::{Failure, Outcome};
 use anabranch_crds::Manifests;
-use anabranch_process::stop_signal;
+use anabranch_process::{run_main, stop_signal};
 use anyhow::Context;
 use futures_util::future::OptionFuture;
 use tracing::{info, warn};
@@ -37,7 +37,8 @@ use crate::runtime;
 /// Runs a single server until SIGTERM or ^C.
 pub fn run(options: &StandaloneOptions) -> Result<Outcome, Failure> {
     options.validate()?;
-    runtime::for_server(options.process.worker_threads)?.block_on(run_until_stop(options))?;
+    let runtime = runtime::for_server(options.process.worker_threads)?;
+    run_main(&runtime, Box::pin(run_until_stop(options)))?;
     Ok(Outcome::Done)
 }
 

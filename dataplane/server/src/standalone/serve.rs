@@ -313,7 +313,10 @@ impl RunningServer {
         let requests = &self.process.requests;
         let connections =
             admin_connections(options.resources.client_timeouts(), requests.stop_token());
-        requests.spawn_graceful("admin listener", connections.serve(listener, service, None));
+        requests.spawn_graceful(
+            "admin listener",
+            connections.serve(listener, service.into(), None),
+        );
         Ok(())
     }
 

@@ -11,6 +11,7 @@ use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::retention::trim_horizon;
 use anabranch_shard_api::ReadFrom;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -179,9 +180,11 @@ impl Queues {
     }
 
     /// Opens the queues of the catalog until `stop` is cancelled. Waiting receives then return nothing.
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let _stopping = self.stopping.clone().drop_guard();
-        stop.run_until_cancelled(self.open_all()).await;
+    pub fn run(self: Arc<Self>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let _stopping = self.stopping.clone().drop_guard();
+            stop.run_until_cancelled(self.open_all()).await;
+        })
     }
 
     /// Opens new queues after each change of the catalog, and retries those that could not be opened.

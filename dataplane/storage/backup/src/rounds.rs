@@ -13,6 +13,7 @@ use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{BackupStatus, Point, PointName};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_process::Clock;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
@@ -140,26 +141,28 @@ impl Backup {
     }
 
     /// Writes points, checks them and deletes garbage, until `stop` is cancelled. Fails if the installation must stop accepting records.
-    pub async fn run(&self, stop: CancellationToken) -> Result<(), BackupError> {
-        let rounds = async {
-            let mut ticks = interval(self.options.interval);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                ticks.tick().await;
-                if let Err(error) = self.run_round().await
-                    && error.is_final()
-                {
-                    return error;
+    pub fn run(&self, stop: CancellationToken) -> BoxFuture<'_, Result<(), BackupError>> {
+        Box::pin(async move {
+            let rounds = async {
+                let mut ticks = interval(self.options.interval);
+                ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+                loop {
+                    ticks.tick().await;
+                    if let Err(error) = self.run_round().await
+                        && error.is_final()
+                    {
+                        return error;
+                    }
                 }
+            };
+            tokio::select! {
+                () = stop.cancelled() => Ok(()),
+                error = rounds => Err(error),
+                () = self.collect_periodically() => Ok(()),
+                () = self.check_after_rounds() => Ok(()),
+                () = Box::pin(self.check_keys_after_rounds()) => Ok(()),
             }
-        };
-        tokio::select! {
-            () = stop.cancelled() => Ok(()),
-            error = rounds => Err(error),
-            () = self.collect_periodically() => Ok(()),
-            () = self.check_after_rounds() => Ok(()),
-            () = Box::pin(self.check_keys_after_rounds()) => Ok(()),
-        }
+        })
     }
 
     /// Verifies the claim, or writes it if the prefix has none. Each round does that too.

@@ -22,7 +22,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
-use tonic::transport::server::Router;
+use tonic::service::Routes;
 
 use crate::pods::channel::{RELAY_SERVICE, RELAYED_HEADER};
 use crate::pods::responses::{describe, was_not_sent};
@@ -87,7 +87,7 @@ impl Relay {
     }
 
     /// Adds the relay and the answer to probes to the services of a pod.
-    pub fn add_to<L>(self, services: Router<L>) -> Router<L> {
+    pub fn add_to(self, services: Routes) -> Routes {
         services
             .add_service(self)
             .add_service(PathServiceServer::new(Echo))

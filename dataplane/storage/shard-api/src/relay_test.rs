@@ -75,12 +75,16 @@ impl Wires {
     fn serve(&self, name: &str, relay: Option<Relay>) {
         let (listener, mut accepted) = mpsc::unbounded_channel();
         self.listeners.lock().insert(name.to_owned(), listener);
-        let mut services = grpc::server().add_routes(Routes::default());
+        let mut services = Routes::default();
         if let Some(relay) = relay {
             services = relay.add_to(services);
         }
         let incoming = stream::poll_fn(move |context| accepted.poll_recv(context));
-        tokio::spawn(services.serve_with_incoming(incoming));
+        tokio::spawn(
+            grpc::server()
+                .add_routes(services)
+                .serve_with_incoming(incoming),
+        );
     }
 
     fn host(self: &Arc<Self>, name: &str) -> Arc<dyn Connector> {

@@ -13,6 +13,7 @@ use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::ReadError;
 use anabranch_store::run_blocking;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tracing::{debug, warn};
 
@@ -117,38 +118,40 @@ impl Sweeper {
     }
 
     /// Runs one round over `targets`.
-    pub async fn sweep(&self, targets: &[RetentionTarget]) -> Swept {
-        let mut swept = Swept::default();
-        let mut reads = 0;
-        // Otherwise busy shards at the front could take every round, and a segment is free only when all its shards are trimmed.
-        let first = self.next_target.swap(0, Ordering::Relaxed);
-        let rotated = targets.iter().enumerate().cycle().skip(first);
-        for (offset, target) in rotated.take(targets.len()) {
-            let entries_left = ROUND_ENTRIES_MAX.saturating_sub(reads);
-            if entries_left == 0 {
-                swept.has_more = true;
-                self.next_target.store(offset, Ordering::Relaxed);
-                break;
-            }
-            let shard = self.registry.shard(target.shard, target.initial_state);
-            let entries_max = entries_left.min(SHARD_ENTRIES_MAX);
-            match shard.trim(target.horizon, entries_max).await {
-                Ok(trimmed) => {
-                    reads += trimmed.reads;
-                    swept.count(trimmed);
+    pub fn sweep<'a>(&'a self, targets: &'a [RetentionTarget]) -> BoxFuture<'a, Swept> {
+        Box::pin(async move {
+            let mut swept = Swept::default();
+            let mut reads = 0;
+            // Otherwise busy shards at the front could take every round, and a segment is free only when all its shards are trimmed.
+            let first = self.next_target.swap(0, Ordering::Relaxed);
+            let rotated = targets.iter().enumerate().cycle().skip(first);
+            for (offset, target) in rotated.take(targets.len()) {
+                let entries_left = ROUND_ENTRIES_MAX.saturating_sub(reads);
+                if entries_left == 0 {
+                    swept.has_more = true;
+                    self.next_target.store(offset, Ordering::Relaxed);
+                    break;
                 }
-                // The shard was deleted during the round.
-                Err(ReadError::Gone) => {}
-                Err(error) => {
-                    warn!(shard = %target.shard, %error, "failed to trim shard");
-                    swept.failed += 1;
+                let shard = self.registry.shard(target.shard, target.initial_state);
+                let entries_max = entries_left.min(SHARD_ENTRIES_MAX);
+                match shard.trim(target.horizon, entries_max).await {
+                    Ok(trimmed) => {
+                        reads += trimmed.reads;
+                        swept.count(trimmed);
+                    }
+                    // The shard was deleted during the round.
+                    Err(ReadError::Gone) => {}
+                    Err(error) => {
+                        warn!(shard = %target.shard, %error, "failed to trim shard");
+                        swept.failed += 1;
+                    }
                 }
             }
-        }
-        // Also if nothing was trimmed: a read or an error may have kept files, and spare ones must go when space is low.
-        self.release().await;
-        debug!(?swept, "finished retention round");
-        swept
+            // Also if nothing was trimmed: a read or an error may have kept files, and spare ones must go when space is low.
+            self.release().await;
+            debug!(?swept, "finished retention round");
+            swept
+        })
     }
 
     async fn release(&self) {

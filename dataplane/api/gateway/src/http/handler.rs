@@ -4,12 +4,11 @@
 //! (`anabranch_wire`), then the operation itself (`operations`). Every response has request IDs, and every request is
 //! counted once.
 
-use std::convert::Infallible;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_access::Caller;
+use anabranch_net::RequestHandler;
 use anabranch_process::Overload;
 use anabranch_wire::constraint::Bounds;
 use anabranch_wire::protocol::{self, Head};
@@ -20,8 +19,6 @@ use axum::body::{Body, Bytes};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Request, Response, header};
 use futures_util::future::BoxFuture;
-use hyper::body::Incoming;
-use hyper::service::Service as HyperService;
 use tracing::{Instrument, debug, info_span, warn};
 
 use super::{AdminKey, RequestId, body, respond};
@@ -47,22 +44,6 @@ pub struct Gateway {
     pub bounds: Bounds,
     /// Timeout for receiving a body.
     pub body_time_limit: Duration,
-}
-
-/// The whole API as one hyper service. AWS ignores path and host, so there is no routing.
-#[derive(Clone)]
-pub struct GatewayService(Arc<Gateway>);
-
-impl HyperService<Request<Incoming>> for GatewayService {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    /// Boxed, so that an idle connection needs no memory for a request.
-    type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
-
-    fn call(&self, request: Request<Incoming>) -> Self::Future {
-        let gateway = Arc::clone(&self.0);
-        Box::pin(async move { Ok(handle(gateway, request.map(Body::new)).await) })
-    }
 }
 
 /// The output of a Kinesis operation, or a complete response: an error, or the response of another service.
@@ -91,8 +72,12 @@ struct RequestSummary {
 }
 
 impl Gateway {
-    pub fn service(self: Arc<Self>) -> GatewayService {
-        GatewayService(self)
+    /// The whole API as one handler. AWS ignores path and host, so there is no routing.
+    pub fn service(self: Arc<Self>) -> RequestHandler {
+        RequestHandler::new(move |request| {
+            let gateway = Arc::clone(&self);
+            Box::pin(async move { Ok(handle(gateway, request).await) })
+        })
     }
 
     /// Executes an operation for a user who has signed in to the console. Body and output are JSON. Boxed, so that other

@@ -106,32 +106,34 @@ impl HandoverCatalog {
     }
 
     /// Completes handovers and notifies the subscribers, until the future is dropped.
-    pub async fn run(self: Arc<Self>) {
-        let mut versions = self.stored.subscribe();
-        versions.mark_changed();
-        let mut polls = interval(POLL_INTERVAL);
-        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut outage_polls = interval(OUTAGE_SCAN_INTERVAL);
-        outage_polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut running = FuturesUnordered::new();
-        let mut busy = HashSet::new();
-        loop {
-            let due = tokio::select! {
-                Ok(()) = versions.changed() => {
-                    self.publish(None);
-                    continue;
-                }
-                Some(id) = running.next() => {
-                    busy.remove(&id);
-                    continue;
-                }
-                () = self.has_notes.notified() => self.work_for_notes(),
-                _ = polls.tick() => self.work_for_reshards(),
-                _ = outage_polls.tick() => self.work_for_outage(),
-            };
-            let new = due.into_iter().filter(|work| busy.insert(work.id()));
-            running.extend(new.map(|work| self.perform(work)));
-        }
+    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut versions = self.stored.subscribe();
+            versions.mark_changed();
+            let mut polls = interval(POLL_INTERVAL);
+            polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let mut outage_polls = interval(OUTAGE_SCAN_INTERVAL);
+            outage_polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let mut running = FuturesUnordered::new();
+            let mut busy = HashSet::new();
+            loop {
+                let due = tokio::select! {
+                    Ok(()) = versions.changed() => {
+                        self.publish(None);
+                        continue;
+                    }
+                    Some(id) = running.next() => {
+                        busy.remove(&id);
+                        continue;
+                    }
+                    () = self.has_notes.notified() => self.work_for_notes(),
+                    _ = polls.tick() => self.work_for_reshards(),
+                    _ = outage_polls.tick() => self.work_for_outage(),
+                };
+                let new = due.into_iter().filter(|work| busy.insert(work.id()));
+                running.extend(new.map(|work| self.perform(work)));
+            }
+        })
     }
 
     fn work_for_reshards(&self) -> Vec<Work> {

@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use futures_util::Stream;
+use futures_util::stream::{self, BoxStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -51,7 +51,7 @@ pub fn incoming(
     listener: TcpListener,
     tls: Option<InternalTls>,
     metrics: ConnectionMetrics,
-) -> impl Stream<Item = io::Result<Box<dyn Io>>> + Send {
+) -> BoxStream<'static, io::Result<Box<dyn Io>>> {
     let acceptor = PodAcceptor {
         listener,
         tls,
@@ -59,10 +59,10 @@ pub fn incoming(
         handshakes: JoinSet::new(),
         refusals: LogLimit::every(REFUSAL_LOG_INTERVAL),
     };
-    futures_util::stream::unfold(acceptor, |mut acceptor| async move {
+    Box::pin(stream::unfold(acceptor, |mut acceptor| async move {
         let connection = acceptor.next().await;
         Some((Ok(connection), acceptor))
-    })
+    }))
 }
 
 struct PodAcceptor {

@@ -176,7 +176,7 @@ mod tests {
             before_scrape: Arc::new(|| {}),
         };
         let connections = admin_connections(ADMIN_TIMEOUTS, CancellationToken::new());
-        tokio::spawn(connections.serve(listener, admin.service_with(pages), None));
+        tokio::spawn(connections.serve(listener, admin.service_with(pages).into(), None));
         ask(address).await.unwrap()
     }
 

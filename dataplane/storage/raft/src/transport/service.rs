@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
+use anabranch_net::grpc::Compressing;
 use anabranch_net::rpc_stream::respond_to;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::messages::{self, AppendEntries, InstallSnapshot, RequestVote, Transfer};
@@ -44,7 +46,12 @@ impl RaftServer {
         }
     }
 
-    pub fn into_service(self) -> RaftServiceServer<Self> {
+    /// Adds this service to those of a pod.
+    pub fn add_to(self, services: Routes) -> Routes {
+        services.add_service(Compressing(self.into_service()))
+    }
+
+    fn into_service(self) -> RaftServiceServer<Self> {
         RaftServiceServer::new(self)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)

@@ -15,6 +15,7 @@ use anabranch_raft::RepairOutcome;
 use anabranch_store::entry::{Entry, Position};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, KeyRange, LogError, Order, StoreError, run_blocking};
+use futures_util::future::BoxFuture;
 
 use crate::ShardRegistry;
 use crate::health::faults::Difference;
@@ -75,10 +76,12 @@ impl Scrubber {
     }
 
     /// Scans about 1 MiB, or up to a damaged entry, which it then repairs. Fails if the disk fails.
-    pub async fn step(&mut self) -> Result<Scrubbed, LogError> {
-        let scrubbed = self.try_step().await;
-        self.registry.faults().note_scrub(scrubbed.as_ref().err());
-        scrubbed
+    pub fn step(&mut self) -> BoxFuture<'_, Result<Scrubbed, LogError>> {
+        Box::pin(async move {
+            let scrubbed = self.try_step().await;
+            self.registry.faults().note_scrub(scrubbed.as_ref().err());
+            scrubbed
+        })
     }
 
     async fn try_step(&mut self) -> Result<Scrubbed, LogError> {

@@ -17,13 +17,13 @@ use crate::{ShardManifest, ShardRegistry};
 /// The most shards in one response, which keeps it below a megabyte.
 const PAGE: usize = 2_000;
 
-pub struct ArchiveServer {
+pub(super) struct ArchiveServer {
     registry: Arc<ShardRegistry>,
     manifest: Arc<ShardManifest>,
 }
 
 impl ShardServer {
-    pub fn archive_service(&self) -> ArchiveServiceServer<ArchiveServer> {
+    pub(super) fn archive_service(&self) -> ArchiveServiceServer<ArchiveServer> {
         ArchiveServiceServer::new(ArchiveServer {
             registry: Arc::clone(&self.served.registry),
             manifest: Arc::clone(&self.manifest),

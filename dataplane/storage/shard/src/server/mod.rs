@@ -20,6 +20,7 @@ use std::time::Duration;
 use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::{ReplicaId, ShardId, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
+use anabranch_net::grpc::Compressing;
 use anabranch_shard_api::proto::read_response;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
@@ -32,9 +33,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-pub use self::archives::ArchiveServer;
 use super::{ControlError, ShardHandle};
 use crate::health::problems::problems_of;
 use crate::local::shards::{self, ServedShards};
@@ -83,9 +84,16 @@ impl ShardServer {
         Ok(())
     }
 
+    /// Adds the services for shards and their archives to those of a pod.
+    pub fn add_to(self, services: Routes) -> Routes {
+        services
+            .add_service(self.archive_service())
+            .add_service(Compressing(self.into_service()))
+    }
+
     /// Returns the gRPC service. Creates the metrics of all shards first, so that the leader of a shard without load
     /// reports zero instead of nothing.
-    pub fn into_service(self) -> ShardServiceServer<Self> {
+    fn into_service(self) -> ShardServiceServer<Self> {
         for shard in self.manifest.all() {
             if let Ok(shard_ref) = messages::shard_from(Some(&shard)) {
                 self.served.create_metrics(shard_ref.borrowed());

@@ -25,6 +25,7 @@ use tokio::net::TcpSocket;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::transport::server::TcpIncoming;
 
 use crate::tests::handle_test::{everything, records, texts};
@@ -170,7 +171,7 @@ impl Cluster {
             }
             let service =
                 RaftServer::new(peers.clone(), registry.clone(), CancellationToken::new())
-                    .into_service();
+                    .add_to(Routes::default());
             let listener = loop {
                 // The previous process may not have closed its socket yet.
                 match tokio::net::TcpListener::bind(address).await {
@@ -180,7 +181,7 @@ impl Cluster {
             };
             tokio::spawn(async move {
                 let serving = tonic::transport::Server::builder()
-                    .add_service(service)
+                    .add_routes(service)
                     .serve_with_incoming(TcpIncoming::from(listener));
                 serving.await.expect("served");
             });

@@ -29,6 +29,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::transport::server::TcpIncoming;
 use tower::util::MapRequestLayer;
 
@@ -222,8 +223,7 @@ async fn pod(
                 recorder.record(&mut request);
                 request
             }))
-            .add_service(service.into_service())
-            .add_service(replicas.into_service())
+            .add_routes(replicas.add_to(service.add_to(Routes::default())))
             .serve_with_incoming(TcpIncoming::from(listener));
         serving.await.expect("served");
     });

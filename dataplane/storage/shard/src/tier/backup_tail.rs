@@ -7,6 +7,7 @@ use anabranch_domain::backup::{BackedUp, Continuity, Loss, TailError, TailReport
 use anabranch_domain::tiering::{Rewind, ShardEnd};
 use anabranch_domain::with_causes;
 use anabranch_shard_api::ReadError;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, StreamExt as _};
 
 use crate::{ShardHandle, ShardRegistry};
@@ -29,8 +30,12 @@ struct Confirmed {
 }
 
 /// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
-pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
-    upload_tail_within(registry, pod, request, SHARD_BYTES_MAX).await
+pub fn upload_tail<'a>(
+    registry: &'a ShardRegistry,
+    pod: &'a str,
+    request: &'a TailRequest,
+) -> BoxFuture<'a, TailReport> {
+    Box::pin(upload_tail_within(registry, pod, request, SHARD_BYTES_MAX))
 }
 
 /// A shard that has more than `bytes_max` to upload gets an error.

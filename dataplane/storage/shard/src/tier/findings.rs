@@ -20,6 +20,7 @@ use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_raft::Journal;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, commit};
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error, warn};
 
@@ -219,27 +220,29 @@ impl Tier {
     /// Stores the changed findings, and checks whether their objects are back. Calls must not overlap.
     ///
     /// `served` has all shards of this process. It is `None` while the catalog may be incomplete.
-    pub async fn review_findings(
-        &self,
-        registry: &ShardRegistry,
-        served: Option<&HashMap<ShardUid, ServedFrom>>,
-    ) {
-        if let Some(served) = served {
-            self.state.lock().forget_removed(served);
-        }
-        self.save_findings(&**registry.store()).await;
-        Box::pin(self.downloads.retry_refused()).await;
-        let Some(served) = served else {
-            return;
-        };
-        let due = self.state.lock().take_rechecks(served);
-        for shard in due {
-            if let Some(from) = served.get(&shard)
-                && let Err(error) = Box::pin(self.recheck(registry, shard, *from)).await
-            {
-                debug!(%shard, %error, "records in the bucket are still unreadable");
+    pub fn review_findings<'a>(
+        &'a self,
+        registry: &'a ShardRegistry,
+        served: Option<&'a HashMap<ShardUid, ServedFrom>>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Some(served) = served {
+                self.state.lock().forget_removed(served);
             }
-        }
+            self.save_findings(&**registry.store()).await;
+            Box::pin(self.downloads.retry_refused()).await;
+            let Some(served) = served else {
+                return;
+            };
+            let due = self.state.lock().take_rechecks(served);
+            for shard in due {
+                if let Some(from) = served.get(&shard)
+                    && let Err(error) = Box::pin(self.recheck(registry, shard, *from)).await
+                {
+                    debug!(%shard, %error, "records in the bucket are still unreadable");
+                }
+            }
+        })
     }
 
     /// Checks the first finding of a shard again. An archived shard without findings is then audited.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anabranch_domain::tiering::{Space, TierPolicy};
 use anabranch_domain::{Backoff, InitialState, ShardUid, Timestamp};
 use anabranch_store::{LogError, run_blocking};
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, stream};
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -114,54 +115,56 @@ impl Progress {
 
 impl Tier {
     /// Does a bounded amount of the work that is due. Rounds must not overlap.
-    pub async fn round(
-        &self,
-        registry: &ShardRegistry,
-        targets: &[TierTarget],
+    pub fn round<'a>(
+        &'a self,
+        registry: &'a ShardRegistry,
+        targets: &'a [TierTarget],
         now: Timestamp,
-    ) -> Round {
-        let space = match registry.store().usage() {
-            Ok(usage) => Space::of(usage.disk_bytes, usage.free_bytes, usage.reserve_bytes),
-            Err(_) => Space::Enough,
-        };
-        let context = RoundContext {
-            registry,
-            space,
-            now,
-            failures: AtomicUsize::new(0),
-        };
-
-        let due: Vec<TierTarget> = {
-            let progress = &self.state.lock().progress;
-            let is_resting = |shard| {
-                progress
-                    .get(&shard)
-                    .is_some_and(|known| known.is_resting(now))
+    ) -> BoxFuture<'a, Round> {
+        Box::pin(async move {
+            let space = match registry.store().usage() {
+                Ok(usage) => Space::of(usage.disk_bytes, usage.free_bytes, usage.reserve_bytes),
+                Err(_) => Space::Enough,
             };
-            targets
-                .iter()
-                .copied()
-                .filter(|target| !is_resting(target.shard))
-                .collect()
-        };
-        let mut steps = stream::iter(due)
-            .map(|target| self.step(&context, target))
-            .buffer_unordered(CONCURRENCY);
-        let mut round = Round::default();
-        while let Some(step) = steps.next().await {
-            round.trimmed += step.trimmed;
-            round.has_more |= step.has_more;
-        }
+            let context = RoundContext {
+                registry,
+                space,
+                now,
+                failures: AtomicUsize::new(0),
+            };
 
-        self.tidy_up(registry, targets);
-        if round.trimmed > 0 {
-            let store = Arc::clone(registry.store());
-            let released = run_blocking(&**registry.store(), move || store.release()).await;
-            if let Err(error) = released.flatten() {
-                warn!(%error, "failed to free the disk space of uploaded records");
+            let due: Vec<TierTarget> = {
+                let progress = &self.state.lock().progress;
+                let is_resting = |shard| {
+                    progress
+                        .get(&shard)
+                        .is_some_and(|known| known.is_resting(now))
+                };
+                targets
+                    .iter()
+                    .copied()
+                    .filter(|target| !is_resting(target.shard))
+                    .collect()
+            };
+            let mut steps = stream::iter(due)
+                .map(|target| self.step(&context, target))
+                .buffer_unordered(CONCURRENCY);
+            let mut round = Round::default();
+            while let Some(step) = steps.next().await {
+                round.trimmed += step.trimmed;
+                round.has_more |= step.has_more;
             }
-        }
-        round
+
+            self.tidy_up(registry, targets);
+            if round.trimmed > 0 {
+                let store = Arc::clone(registry.store());
+                let released = run_blocking(&**registry.store(), move || store.release()).await;
+                if let Err(error) = released.flatten() {
+                    warn!(%error, "failed to free the disk space of uploaded records");
+                }
+            }
+            round
+        })
     }
 
     /// Forgets the shards that are not among `targets`, and updates the metric of the bytes that wait for their upload.

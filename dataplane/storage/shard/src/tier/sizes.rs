@@ -15,6 +15,7 @@ use anabranch_domain::{Backoff, ShardUid, Timestamp};
 use anabranch_raft::Journal;
 use anabranch_shard_api::ShardRef;
 use anabranch_store::LogError;
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -149,9 +150,15 @@ impl Subject {
 
 impl Tier {
     /// Does a bounded amount of the measurements that are due. Rounds must not overlap.
-    pub async fn measure_sizes(&self, registry: &ShardRegistry, catalog: &Snapshot) {
-        self.measure_subjects(registry, Subject::all(registry, catalog))
-            .await;
+    pub fn measure_sizes<'a>(
+        &'a self,
+        registry: &'a ShardRegistry,
+        catalog: &'a Snapshot,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.measure_subjects(registry, Subject::all(registry, catalog))
+                .await;
+        })
     }
 
     pub(super) async fn measure_subjects(

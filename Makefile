@@ -3,9 +3,10 @@
 #   make run             build and start Anabranch on this machine
 #   make test            the core of the tests, without the parts that passed before with the same inputs
 #   make check           format, lints and unit tests
-#   .ci/run              `make test`, then the lints and the other suites
-#   make nightly         the long stories, more seeds, fuzzing and mutations
-#   make release-check   the builds from nothing
+#   .ci/run              `make test`, then the lints, a cluster, and the suites whose subject has changed
+#   make nightly         three runs with all suites at full length: RUN=data, cluster or compatibility
+#   make release-check   the mutations, old releases and the builds from nothing
+#   make compare         the CPU time of the working tree beside that of a commit
 #   make fix             the only target that writes to the sources
 #
 # Everything that is built or downloaded goes to one cache, so that a fresh clone compiles nothing again.
@@ -21,11 +22,12 @@ export CARGO_TARGET_DIR ?= $(ANABRANCH_CACHE)/target
 # `make setup` links Rust and Node.js here if it had to install them.
 export PATH := $(ANABRANCH_CACHE)/bin:$(PATH)
 
-# The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=… on the command line wins.
+# The dev profile rebuilds in seconds, and tune in minutes. What is published is a release build. PROFILE=… on the command line wins.
 PROFILE = dev
 build release-check bench bench-replicated bench-page bench-pipes bench-tiered bench-fleet image dist: PROFILE = release
+compare profile: PROFILE = tune
 export ANABRANCH_PROFILE = $(PROFILE)
-export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,release)/anabranch
+export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))/anabranch
 # BINARIES=FOLDER measures the binaries in that folder, and builds nothing.
 ifdef BINARIES
 bench bench-replicated bench-tiered bench-fleet: ANABRANCH_BIN = $(abspath $(BINARIES))/anabranch
@@ -58,7 +60,7 @@ dev: binaries ## Build the binaries with the dev profile, as the tests use them
 .PHONY: run
 run: setup ## Build with the dev profile, start on 127.0.0.1:4567, print what to type next (PROFILE=release)
 	@[ -e "$(ANABRANCH_BIN)" ] || echo "setup: compiling Anabranch, once; README.md says how long this takes"
-	@tools/setup/build.sh $(PROFILE) anabranch anabranch-bench
+	@tools/setup/build.sh $(PROFILE) anabranch
 	@tools/setup/run.sh
 
 # tests/runner/parts.py lists the parts of check, test, nightly and release-check.
@@ -71,11 +73,11 @@ test: setup ## The core of the tests, or whole parts: PART="api durability", ONL
 	@tests/run $(PART)
 
 .PHONY: nightly
-nightly: setup ## The long stories, more seeds, fuzzing and mutations; continues an interrupted run
-	@tests/run --nightly $(PART)
+nightly: setup ## All suites at full length, or one of three runs: RUN=data, cluster or compatibility; continues an interrupted run
+	@tests/run --nightly$(if $(RUN),-$(RUN)) $(PART)
 
 .PHONY: release-check
-release-check: setup ## Build from nothing: cargo install, the Dockerfile, the packages, arm64; continues an interrupted run
+release-check: setup ## Mutations, old releases, and the builds from nothing; continues an interrupted run
 	@tests/run --release-check $(PART)
 
 .PHONY: demo
@@ -119,6 +121,16 @@ bench-replicated: $(if $(BINARIES),,binaries) ## Compare three replicas with one
 	@tools/setup/packages.sh cluster
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.replicated $(ARGS)
 
+.PHONY: compare
+compare: binaries ## Compare the CPU time for a record with that of COMMIT, in turns on one cluster (root; ARGS="--shards 800 --keep")
+	@tools/setup/packages.sh cluster
+	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.paired $(or $(COMMIT),HEAD) $(ARGS)
+
+.PHONY: profile
+profile: ## Record where the gateway and the shard pods of a kept cluster spend their CPU time (root)
+	@tools/setup/packages.sh perf
+	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.perf $(ARGS)
+
 PAGE_REPORTS = target/bench/page
 PAGE_FLAGS = --seconds 3 --out $(CURDIR)/$(PAGE_REPORTS) $(ARGS)
 
@@ -144,7 +156,7 @@ bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Cl
 
 .PHONY: bench-tiered
 bench-tiered: $(if $(BINARIES),,binaries) ## Measure tiered storage, backup and restore against their aims (ARGS="--cases cold --scale 0.1")
-	@$(if $(BINARIES),,$(CARGO) build --locked $(if $(filter release,$(PROFILE)),--release) -p anabranch-bucket --example listing)
+	@$(if $(BINARIES),,$(CARGO) build --locked --profile $(PROFILE) -p anabranch-bucket --example listing)
 	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.tiered $(ARGS)
 
 # The stand-ins are not measured, so the dev profile is enough for them.

@@ -2,62 +2,12 @@
 
 from __future__ import annotations
 
-import enum
-from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
-#: The exit status of a part that cannot run on this machine. The last line of its output says why.
-SKIPPED = 77
+from runner.part import SKIPPED, Lane, Part, Share, Stage
 
-
-class Stage(enum.Enum):
-    #: `make test`, which is also the first half of `.ci/run`.
-    TEST = "test"
-    #: The second half of `.ci/run`.
-    CI = "ci"
-    NIGHTLY = "nightly"
-    RELEASE = "release-check"
-
-
-class Lane(enum.Enum):
-    """What a part keeps busy."""
-
-    #: All cores: no other test runs at the same time.
-    CPU = enum.auto()
-    #: About one core, for example with servers that often wait for a disk or a clock.
-    WAITING = enum.auto()
-    #: About one core, with a Kubernetes cluster. One such part runs at a time.
-    CLUSTER = enum.auto()
-    #: The network. One such part runs at a time, also beside a compiler.
-    INSTALL = enum.auto()
-
-
-IN_TEST = {Stage.TEST: ""}
-IN_CI = {Stage.CI: ""}
-IN_NIGHTLY = {Stage.NIGHTLY: ""}
-#: For a part whose other tests would do at night exactly what they do in `.ci/run`.
-MARKED_NIGHTLY = {Stage.NIGHTLY: "-m nightly"}
-IN_RELEASE = {Stage.RELEASE: ""}
-CORE_FIRST = {Stage.TEST: "-m core", Stage.CI: "-m 'not core'"}
-
-
-@dataclass(frozen=True)
-class Part:
-    name: str
-    #: For bash, in the root of the repository.
-    command: str
-    lane: Lane = Lane.CPU
-    #: Git pathspecs of everything that can change the result. A part without inputs only prepares: it runs when a part that needs
-    #: it runs, and before all tests.
-    inputs: tuple[str, ...] = ()
-    needs: tuple[str, ...] = ()
-    #: `make check` runs the group `check`. `make test PART=GROUP` runs any group.
-    group: str = ""
-    #: The stages that run the part, each with the arguments that select its share of the tests. `PART=NAME` adds no arguments.
-    stages: Mapping[Stage, str] = field(default_factory=IN_CI.copy)
-    #: Other users skip it.
-    needs_root: bool = False
-
+#: In so many nights, each long cluster story runs once.
+TURNS = 6
 
 RUST = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo", "crds", "dataplane", ":(exclude)dataplane/*.md")
 TEST_CRATES = ("tests/autoscale", "tests/bench", "tests/fleet", "tests/fuzz", "tests/simulation")
@@ -74,25 +24,69 @@ STORIES = (*KUBERNETES, "tests/e2e", "tests/pipes/channels.py", "tests/api/pytho
 PIPES = (*SERVER, "tests/pipes", "tests/examples", "examples", "docs/pipes")
 #: These tests of the manual need no server.
 MANUAL_CHECKS = [f"docs/test_{name}.py" for name in ("links", "manifests", "readme", "style")]
+INSTALLATION = ("*Cargo.toml", "Dockerfile", ".dockerignore", "Makefile", "README.md", "tests/install")
+CHART = (
+    "charts",
+    "crds",
+    "tests/chart",
+    "tests/cluster",
+    "tests/releases/interfaces",
+    "tools/setup",
+    "docs/deploy",
+    "docs/operate/monitoring.md",
+    "tests/alerts",
+)
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
 BUILT = ("python", "build")
 RELEASE_BINARY = 'ANABRANCH_BIN="$CARGO_TARGET_DIR/release/anabranch"'
-
-
-def sdk(language: str, lane: Lane = Lane.WAITING) -> Part:
-    folder = f"tests/api/{language}"
-    return Part(language, f"{folder}/suite.sh", lane, (*SERVER, folder, "docs/develop", "tests/docs"), BUILT, "sdks")
-
-
-def check(name: str, command: str, *inputs: str, needs: tuple[str, ...] = ()) -> Part:
-    return Part(name, command, Lane.WAITING, inputs, needs, "check")
-
-
-#: It runs five whole simulations, and tests the simulation more than the product.
+#: These tests compile a release before the last one, which takes too long for a night.
+NO_OLD_RELEASE = "-m 'not old_release'"
+#: It runs whole simulations, and tests the simulation more than the product.
 DETERMINISM = "a_seed_always_gives_the_same_trace"
-
 #: It compiles RocksDB and all crates from nothing, so it is a part of its own.
 CARGO_INSTALL = "install/test_cargo.py::test_cargo_install_from_git"
+IN_RELEASE = {Stage.RELEASE: Share(None)}
+
+
+def subject(*paths: str, crates: tuple[str, ...]) -> tuple[str, ...]:
+    """What a suite is meant to test: these paths, these folders of `dataplane`, and what every suite runs on."""
+    folders = [f"dataplane/{name}" for name in ("src", "server", "model/domain", *crates)]
+    return ("Cargo.lock", *HARNESS, *paths, *folders, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**")
+
+
+def sdk(language: str, budget_seconds: int, lane: Lane = Lane.WAITING) -> Part:
+    own = (f"tests/api/{language}", "docs/develop", "tests/docs")
+    return Part(
+        language,
+        f"{own[0]}/suite.sh",
+        lane,
+        (*SERVER, *own),
+        BUILT,
+        "sdks",
+        {Stage.CI: Share(budget_seconds), Stage.COMPATIBILITY: Share(budget_seconds)},
+        subject(*own, crates=("model/wire", "runtime/net", "api/gateway", "services/tables")),
+    )
+
+
+def check(name: str, budget_seconds: int, command: str, *inputs: str, needs: tuple[str, ...] = ()) -> Part:
+    return Part(name, command, Lane.WAITING, inputs, needs, "check", {Stage.CI: Share(budget_seconds)})
+
+
+def compiling_check(name: str, budget_seconds: int, command: str, *inputs: str, needs: tuple[str, ...]) -> Part:
+    return replace(check(name, budget_seconds, command, *inputs, needs=needs), lane=Lane.CPU)
+
+
+def tests_of_release(version: str, commit: str, budget_seconds: int) -> Part:
+    return Part(
+        f"tests-of-{version}",
+        f'cd tests && "$(../tools/setup/python.sh requirements.txt)/bin/python" -m releases.own_tests {commit}',
+        Lane.CPU,
+        (*SERVER, "tests/releases"),
+        (*BUILT, "pipe-targets"),
+        "released-tests",
+        {Stage.COMPATIBILITY: Share(budget_seconds)},
+    )
+
 
 PARTS = (
     # Without the permission to install a package, the tests that need it skip themselves.
@@ -105,14 +99,17 @@ PARTS = (
     Part(
         "pipe-targets",
         "tools/setup/packages.sh pipes && tools/setup/packages.sh java && tools/setup/versitygw.sh && tools/setup/kinesalite.sh",
+        Lane.INSTALL,
     ),
     Part("rocksdb", "tools/setup/packages.sh build && . tools/setup/cargo-env.sh dev"),
-    Part("build", 'tools/setup/build.sh "$ANABRANCH_PROFILE"', needs=("rocksdb",)),
-    Part("build-tests", "tools/setup/cargo.sh test --locked --workspace --tests --no-run", needs=("rocksdb",)),
-    Part("build-simulation", "tools/setup/build.sh dev anabranch-simulation", needs=("rocksdb",)),
+    Part("build", 'tools/setup/build.sh "$ANABRANCH_PROFILE"', needs=("rocksdb",), budget_seconds=100),
+    Part(
+        "build-tests", "tools/setup/cargo.sh test --locked --workspace --tests --no-run", needs=("rocksdb",), budget_seconds=100
+    ),
+    Part("build-simulation", "tools/setup/build.sh dev anabranch-simulation", needs=("rocksdb",), budget_seconds=10),
     Part("release", "tools/setup/build.sh release", needs=("build",)),
     # The parts that take all cores come first, so that no core is idle while they wait for their turn.
-    Part("lints", f"tools/setup/cargo.sh {CLIPPY}", Lane.CPU, WORKSPACE, ("rocksdb",), "check"),
+    compiling_check("lints", 90, f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
     Part(
         "unit",
         "tools/setup/unit.sh",
@@ -120,7 +117,7 @@ PARTS = (
         (*WORKSPACE, "tests/chart/operator-network.json"),
         ("build-tests", "python"),
         "check",
-        {Stage.TEST: f"--skip {DETERMINISM}", Stage.CI: DETERMINISM, Stage.NIGHTLY: f"--skip {DETERMINISM}"},
+        {Stage.TEST: Share(200, f"--skip {DETERMINISM}"), Stage.CI: Share(30, DETERMINISM), Stage.DATA: Share(600)},
     ),
     Part(
         "simulation",
@@ -128,23 +125,32 @@ PARTS = (
         Lane.CPU,
         (*RUST, "tests/simulation"),
         ("build-simulation",),
-        stages={Stage.TEST: "1..6", Stage.CI: "--regressions-after 6"} | IN_NIGHTLY,
+        stages={Stage.TEST: Share(40), Stage.DATA: Share(500)},
     ),
     # Only this crate has an example in its documentation that compiles.
-    Part("doctests", "tools/setup/cargo.sh test --locked --doc -p anabranch-client", Lane.CPU, RUST, ("build-tests",), "check"),
-    Part("shared-build", "tests/boundaries/shared_build.py", Lane.CPU, WORKSPACE, ("build", "build-tests"), "check"),
-    Part("generated", "tests/boundaries/generated.sh", Lane.CPU, GENERATED, ("rocksdb", "python"), "check"),
+    compiling_check(
+        "doctests", 10, "tools/setup/cargo.sh test --locked --doc -p anabranch-client", *RUST, needs=("build-tests",)
+    ),
+    compiling_check("shared-build", 10, "tests/boundaries/shared_build.py", *WORKSPACE, needs=("build", "build-tests")),
+    compiling_check("generated", 15, "tests/boundaries/generated.sh", *GENERATED, needs=("rocksdb", "python")),
     Part(
         "install",
         f"tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 install --deselect {CARGO_INSTALL}",
         Lane.CPU,
-        (*PACKAGED, *HARNESS, "*Cargo.toml", "Dockerfile", ".dockerignore", "Makefile", "README.md", "docs", "tests/install"),
+        (*PACKAGED, *HARNESS, *INSTALLATION, "docs"),
         # The build in a clone starts from the dev build, also if `build` uses the release profile.
         (*BUILT, "build-tests"),
-        stages=IN_CI | {Stage.RELEASE: "-m nightly"},
+        stages={
+            Stage.CI: Share(60),
+            Stage.COMPATIBILITY: Share(60, "-m 'not nightly'"),
+            Stage.RELEASE: Share(None, "-m nightly"),
+        },
+        subject=subject(*INSTALLATION, "docs/start", crates=("api/console/build.rs",)),
     ),
-    sdk("rust", Lane.CPU),
-    sdk("go", Lane.CPU),
+    sdk("rust", 30, Lane.CPU),
+    sdk("go", 30, Lane.CPU),
+    tests_of_release("0.5", "5cd5513", 900),
+    tests_of_release("0.4", "f92d422", 400),
     # Each worker keeps an installation, and many stories add one. With more workers, the probes of pods time out on two cores.
     Part(
         "cluster-stories",
@@ -152,7 +158,7 @@ PARTS = (
         Lane.CPU,
         STORIES,
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(1100)},
     ),
     # A cluster of their own spares these stories the idle installations of other workers. The pods of the chaos tests take
     # all cores, and would starve a second part.
@@ -162,16 +168,16 @@ PARTS = (
         Lane.CPU,
         (*STORIES, "tests/upgrade"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(1000)},
     ),
     # These tests run thousands of pipes and several JVMs. Beside a busy cluster, they would miss their deadlines.
     Part(
         "pipes-nightly",
-        "tools/setup/pytest.sh 4 pipes examples -m nightly",
+        "tools/setup/pytest.sh 4 pipes examples -m 'nightly and not old_release'",
         Lane.CPU,
         PIPES,
         (*BUILT, "pipe-targets"),
-        stages=IN_NIGHTLY,
+        stages={Stage.DATA: Share(600)},
     ),
     # Of the others, the longest come first.
     Part(
@@ -180,7 +186,7 @@ PARTS = (
         Lane.CLUSTER,
         STORIES,
         (*BUILT, "kubernetes"),
-        stages=CORE_FIRST,
+        stages={Stage.CI: Share(330)},
     ),
     Part(
         "durability",
@@ -188,7 +194,18 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/durability", "tests/bench"),
         BUILT,
-        stages=CORE_FIRST | IN_NIGHTLY,
+        stages={Stage.TEST: Share(60, "-m core"), Stage.CI: Share(300, "-m 'not core'"), Stage.DATA: Share(900)},
+        subject=subject(
+            "tests/durability",
+            crates=(
+                "runtime/process",
+                "storage/store",
+                "storage/store-rocksdb",
+                "storage/raft",
+                "storage/shard",
+                "control/catalog",
+            ),
+        ),
     ),
     Part(
         "tiering",
@@ -196,7 +213,12 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/tiering", "tests/durability", "docs/operate/bucket.md"),
         BUILT,
-        stages=CORE_FIRST | MARKED_NIGHTLY,
+        stages={Stage.TEST: Share(60, "-m core"), Stage.CI: Share(200, "-m 'not core'"), Stage.DATA: Share(400)},
+        subject=subject(
+            "tests/tiering",
+            "docs/operate/bucket.md",
+            crates=("runtime/aws", "runtime/transfer", "storage/bucket", "storage/shard"),
+        ),
     ),
     Part(
         "backup",
@@ -204,27 +226,61 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/backup", "tests/pipes", "tests/api/java", "tests/api/flink", "docs/operate"),
         BUILT,
-        stages=CORE_FIRST | MARKED_NIGHTLY,
+        stages={Stage.TEST: Share(60, "-m core"), Stage.CI: Share(200, "-m 'not core'"), Stage.DATA: Share(600)},
+        subject=subject(
+            "tests/backup",
+            "docs/operate",
+            crates=("storage/backup", "storage/bucket", "storage/shard", "control/catalog", "services"),
+        ),
     ),
-    replace(sdk("java"), command="tests/api/java/test.sh", stages=IN_CI | {Stage.NIGHTLY: "-Dtest=KplTest"}),
+    replace(sdk("java", 200), command="tests/api/java/test.sh"),
     Part(
         "api",
         "tools/setup/pytest.sh 5 harness api/python",
         Lane.WAITING,
         (*SERVER, "tests/api/python", "SECURITY.md", "docs/deploy/expose.md", "docs/pipes/channels.md"),
         BUILT,
-        # Only the two named tests have other inputs at night.
-        stages=IN_TEST | {Stage.NIGHTLY: "-k 'nightly or test_generated_keys_and_policies or test_garbage_of_every_kind'"},
+        stages={
+            Stage.TEST: Share(240),
+            # Only the two named tests have other inputs at night.
+            Stage.DATA: Share(400, "-k 'nightly or test_generated_keys_and_policies or test_garbage_of_every_kind'"),
+        },
     ),
     # A part of its own, because it needs none of the targets that take minutes to install.
-    Part("pipes-core", "tools/setup/pytest.sh 3 pipes -m core", Lane.WAITING, (*SERVER, "tests/pipes"), BUILT, stages=IN_TEST),
+    Part(
+        "pipes-core",
+        "tools/setup/pytest.sh 3 pipes -m core",
+        Lane.WAITING,
+        (*SERVER, "tests/pipes"),
+        BUILT,
+        stages={Stage.TEST: Share(60)},
+    ),
     Part(
         "pipes",
         "tools/setup/pytest.sh 4 pipes examples",
         Lane.WAITING,
         PIPES,
         (*BUILT, "pipe-targets"),
-        stages={Stage.CI: "-m 'not core'"},
+        stages={Stage.CI: Share(600, "-m 'not core'"), Stage.DATA: Share(600, "-m 'not core and not nightly'")},
+        subject=subject(
+            "tests/pipes",
+            "tests/examples",
+            "examples",
+            "docs/pipes",
+            "crds",
+            crates=(
+                "pipes",
+                "commands",
+                "api",
+                "services",
+                "control/catalog",
+                "model/pipe-api",
+                "model/json",
+                "runtime/aws",
+                "runtime/transfer",
+                "runtime/user-files",
+            ),
+        ),
     ),
     Part(
         "releases",
@@ -232,15 +288,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "operator", "charts", "tests/bench", "tests/pipes", "tests/api/python", "tests/releases", "tools/reference"),
         BUILT,
-        stages=IN_CI | MARKED_NIGHTLY,
-    ),
-    Part(
-        "released-api",
-        'cd tests && "$(../tools/setup/python.sh requirements.txt)/bin/python" -m releases.last_api',
-        Lane.WAITING,
-        (*SERVER, "tests/releases"),
-        BUILT,
-        stages=IN_NIGHTLY,
+        stages={Stage.CI: Share(200), Stage.COMPATIBILITY: Share(100, "-m 'nightly and not old_release'")},
     ),
     Part(
         "manual",
@@ -248,16 +296,25 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, *MANUAL, "tests/api/python", "tests/pipes"),
         (*BUILT, "pipe-targets"),
-        stages=IN_CI | MARKED_NIGHTLY,
+        stages={Stage.CI: Share(200), Stage.COMPATIBILITY: Share(300)},
+        subject=subject(*MANUAL, crates=("commands", "api/status", "runtime/user-files")),
     ),
-    Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT, stages=IN_CI | MARKED_NIGHTLY),
+    Part(
+        "console",
+        "tests/console/suite.sh",
+        Lane.WAITING,
+        (*SERVER, "tests/console"),
+        BUILT,
+        stages={Stage.CI: Share(200), Stage.COMPATIBILITY: Share(300)},
+        subject=subject("tests/console", crates=("api/console", "api/status")),
+    ),
     Part(
         "dashboards",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 dashboards",
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards", "tests/pipes/stand_ins.py"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(200)},
     ),
     Part(
         "alerts",
@@ -265,7 +322,7 @@ PARTS = (
         Lane.WAITING,
         (*KUBERNETES, "tests/alerts", "tests/dashboards", "tests/durability", "tests/health", "tests/pipes/stand_ins.py"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(500)},
     ),
     Part(
         "metrics-sources",
@@ -273,7 +330,7 @@ PARTS = (
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards", "tests/metrics_sources"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(400)},
     ),
     Part(
         "health",
@@ -281,7 +338,7 @@ PARTS = (
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "tests/releases/archive.py", "examples/argocd"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.COMPATIBILITY: Share(400, NO_OLD_RELEASE)},
     ),
     Part(
         "upgrade",
@@ -289,7 +346,7 @@ PARTS = (
         Lane.CLUSTER,
         (*KUBERNETES, "tests/e2e", "tests/releases", "tests/upgrade"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.COMPATIBILITY: Share(600, NO_OLD_RELEASE)},
     ),
     Part(
         "gitops",
@@ -297,7 +354,7 @@ PARTS = (
         Lane.CLUSTER,
         (*KUBERNETES, "examples/gitops", "tests/e2e", "tests/gitops", "tests/releases", "tests/upgrade"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.COMPATIBILITY: Share(600)},
     ),
     Part(
         "demo-cluster",
@@ -305,7 +362,7 @@ PARTS = (
         Lane.CLUSTER,
         (*KUBERNETES, "tests/e2e", "tests/demo"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(500)},
         needs_root=True,
     ),
     Part(
@@ -314,41 +371,41 @@ PARTS = (
         Lane.WAITING,
         (*PACKAGED, *HARNESS, "tests/api/opentofu", "docs/develop/clients.md"),
         BUILT,
-        stages=IN_NIGHTLY,
+        stages={Stage.COMPATIBILITY: Share(200)},
     ),
-    # It starts four Flink clusters, which takes two minutes of processor time.
-    Part("flink", "tests/api/flink/test.sh", Lane.WAITING, (*SERVER, "tests/api/flink"), BUILT, stages=IN_NIGHTLY),
-    sdk("moto"),
-    sdk("node"),
-    sdk("cli"),
+    # It starts four Flink clusters, which takes two minutes of CPU time.
+    Part(
+        "flink",
+        "tests/api/flink/test.sh",
+        Lane.WAITING,
+        (*SERVER, "tests/api/flink"),
+        BUILT,
+        stages={Stage.COMPATIBILITY: Share(200)},
+    ),
+    sdk("moto", 60),
+    sdk("node", 60),
+    sdk("cli", 60),
     Part(
         "chart",
         "tests/chart/test.sh",
         Lane.WAITING,
-        (
-            "charts",
-            "crds",
-            "tests/chart",
-            "tests/cluster",
-            "tests/releases/interfaces",
-            "tools/setup",
-            "docs/deploy",
-            "docs/operate/monitoring.md",
-            "tests/alerts",
-        ),
+        CHART,
         ("kubernetes",),
+        stages={Stage.CI: Share(200), Stage.CLUSTER: Share(200)},
+        subject=CHART,
     ),
-    check("format", "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
-    check("format-python", "tools/setup/ruff.sh", "*.py", "ruff.toml", "tests/requirements.txt", needs=("python",)),
-    check("mypy", "tests/lints/run mypy", "*.py", "tests/lints", needs=("python",)),
-    check("oxlint", "tests/lints/run oxlint", "*.ts", "*.tsx", "*.mts", "tests/lints"),
+    check("format", 20, "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
+    check("format-python", 5, "tools/setup/ruff.sh", "*.py", "ruff.toml", "tests/requirements.txt", needs=("python",)),
+    check("mypy", 20, "tests/lints/run mypy", "*.py", "tests/lints", needs=("python",)),
+    check("oxlint", 5, "tests/lints/run oxlint", "*.ts", "*.tsx", "*.mts", "tests/lints"),
     # Not every script has an ending.
-    check("shellcheck", "tests/lints/run shellcheck", ".", ":(exclude)*.rs", ":(exclude)*.md"),
-    check("actionlint", "tests/lints/run actionlint", ".github", "tests/lints"),
-    check("boundaries", "tests/boundaries/crates.py && tests/boundaries/cycles.py", "*.rs", "*.toml", "tests/boundaries"),
-    check("dependencies", "tests/boundaries/deny.sh", "*.toml", "Cargo.lock", "tests/boundaries"),
+    check("shellcheck", 10, "tests/lints/run shellcheck", ".", ":(exclude)*.rs", ":(exclude)*.md"),
+    check("actionlint", 5, "tests/lints/run actionlint", ".github", "tests/lints"),
+    check("boundaries", 20, "tests/boundaries/crates.py && tests/boundaries/cycles.py", "*.rs", "*.toml", "tests/boundaries"),
+    check("dependencies", 10, "tests/boundaries/deny.sh", "*.toml", "Cargo.lock", "tests/boundaries"),
     check(
         "links",
+        20,
         f"tools/setup/pytest.sh 0 {' '.join(MANUAL_CHECKS)}; tests/docs/links.py .",
         "*.md",
         "crds/yaml",
@@ -357,9 +414,17 @@ PARTS = (
         "tests/demo/*.yaml",
         needs=("python",),
     ),
-    check("runner", "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
-    check("bench-page", "tools/setup/pytest.sh 0 bench/page", "tests/bench", "README.md", "docs/deploy", needs=("python",)),
-    check("mutations-apply", "tests/mutations/run --check", *RUST, "operator", "tests/mutations"),
+    check("runner", 30, "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
+    check(
+        "bench-tools",
+        10,
+        "tools/setup/pytest.sh 0 bench/page bench/paired bench/perf",
+        "tests/bench",
+        "README.md",
+        "docs/deploy",
+        needs=("python",),
+    ),
+    check("mutations-apply", 5, "tests/mutations/run --check", *RUST, "operator", "tests/mutations"),
     # One test at a time, because it measures the memory of its process.
     Part(
         "fuzz",
@@ -368,7 +433,7 @@ PARTS = (
         Lane.WAITING,
         WORKSPACE,
         ("build-tests",),
-        stages=IN_NIGHTLY,
+        stages={Stage.DATA: Share(300)},
     ),
     Part(
         "mutations",
@@ -376,7 +441,15 @@ PARTS = (
         Lane.CPU,
         (*RUST, *HARNESS, "tests/mutations", "tests/api/python", "tests/durability", "tests/pipes", "tests/fuzz"),
         ("rocksdb", "python"),
-        stages=IN_NIGHTLY,
+        stages=IN_RELEASE,
+    ),
+    Part(
+        "old-releases",
+        "tools/setup/pytest.sh 0 -m old_release health upgrade releases pipes",
+        Lane.CPU,
+        (*KUBERNETES, "tests/e2e", "tests/health", "tests/pipes", "tests/releases", "tests/upgrade"),
+        (*BUILT, "kubernetes", "pipe-targets"),
+        stages=IN_RELEASE,
     ),
     Part(
         "advisories",
@@ -414,6 +487,6 @@ PARTS = (
         Lane.CPU,
         ("tests/cluster", "tools/image", "tests/harness", "tools/setup"),
         (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
+        stages={Stage.CLUSTER: Share(500)},
     ),
 )

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from runner.parts import SKIPPED, Lane, Part
+from runner.part import SKIPPED, Lane, Part
 
 CORES = os.cpu_count() or 1
 POLL_SECONDS = 0.2
@@ -35,6 +35,9 @@ class Result:
     busy_seconds: float
     #: How many tests pytest skipped, by file.
     skipped_tests: Counter[str]
+
+    def is_over_budget(self) -> bool:
+        return self.part.budget_seconds is not None and self.seconds > self.part.budget_seconds
 
 
 @dataclass
@@ -154,7 +157,8 @@ class Schedule:
             result = Result(it.part, it.process.returncode == 0, seconds, usage.ru_utime + usage.ru_stime, skipped_tests(output))
             self.results.append(result)
             if result.passed:
-                self._report(it.part, f"passed {seconds:5.0f} s, {result.busy_seconds:5.0f} s of CPU")
+                budget = "" if it.part.budget_seconds is None else f", budget {it.part.budget_seconds:4} s"
+                self._report(it.part, f"passed {seconds:5.0f} s, {result.busy_seconds:5.0f} s of CPU{budget}")
                 self.passed(it.part)
             else:
                 self._report(it.part, f"FAILED {seconds:5.0f} s, status {it.process.returncode}: {it.part.command}")

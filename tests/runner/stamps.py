@@ -14,7 +14,7 @@ import time
 from functools import cached_property
 from pathlib import Path
 
-from runner.parts import Part
+from runner.part import Part
 
 KEPT_SECONDS = 30 * 24 * 3600
 TOOLS = (
@@ -24,6 +24,10 @@ TOOLS = (
     "node --version",
     "dpkg-query --show base-files g++ faketime openssl runc nftables default-jdk-headless maven",
 )
+
+
+def digest_of(*lines: str) -> str:
+    return hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
 
 
 class Stamps:
@@ -51,8 +55,11 @@ class Stamps:
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def key(self, part: Part) -> str:
-        text = "\n".join((part.command, self._tools, *self._contents(part.inputs)))
-        return hashlib.sha256(text.encode()).hexdigest()[:16]
+        return digest_of(part.command, self._tools, *self._contents(part.inputs))
+
+    def subject_key(self, part: Part) -> str:
+        """Without the tools: the first run on a machine installs some, and the second would then run every suite again."""
+        return digest_of(part.command, *self._contents(part.subject))
 
     def _contents(self, inputs: tuple[str, ...]) -> list[str]:
         """`MODE HASH PATH` of each file, as Git would commit it now."""

@@ -10,8 +10,10 @@ from pathlib import Path
 import pytest
 
 from harness.kinesis import eventually
-from runner.main import ROOT, chosen, with_needs
-from runner.parts import PARTS, Lane, Part, Stage
+from runner.main import ROOT, chosen, main, with_needs
+from runner.part import Lane, Part, Share, Stage
+from runner.parts import PARTS
+from runner.runs import CI, NIGHTLY, NIGHTLY_RUNS, TEST, Run
 from runner.schedule import Schedule
 from runner.stamps import Stamps
 
@@ -76,13 +78,35 @@ def test_no_more_parts_run_than_there_are_cores(tmp_path: Path, monkeypatch: pyt
 
 
 def test_ci_runs_the_parts_of_make_test_first_and_no_command_twice() -> None:
-    test, ci = chosen([], Stage.TEST), chosen([], Stage.CI)
+    test, ci = chosen([], TEST), chosen([], CI)
     assert ci[: len(test)] == test
     assert len({it.name for it in ci}) == len({it.command for it in ci}) == len(ci)
 
 
+@pytest.mark.parametrize("budgeted", [TEST, CI, *NIGHTLY_RUNS], ids=lambda it: it.name)
+def test_the_budgets_of_the_parts_fit_into_that_of_their_run(budgeted: Run) -> None:
+    """On two cores, and after an edit in the crate `raft`."""
+    edited = "dataplane/storage/raft/"
+    parts = [it for it in chosen([], budgeted) if not it.subject or any(edited.startswith(f"{path}/") for path in it.subject)]
+    assert [it.name for it in parts if it.budget_seconds is None] == []
+    seconds = sum((it.budget_seconds or 0) / (1 if it.lane is Lane.CPU else 2) for it in with_needs(parts))
+    assert seconds <= budgeted.budget_minutes * 60
+
+
+def test_a_suite_that_ci_may_skip_runs_at_night() -> None:
+    at_night = [it.name for it in chosen([], NIGHTLY)]
+    assert len(set(at_night)) == len(at_night)
+    assert {it.name for it in chosen([], CI) if it.subject} <= set(at_night)
+
+
+def test_every_path_of_a_subject_exists() -> None:
+    """After a folder has moved, its suite would never run again in CI."""
+    paths = {path for part in PARTS for path in part.subject if not path.startswith(":") and "*" not in path}
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+
+
 def test_a_part_that_is_asked_for_by_name_runs_all_its_tests() -> None:
-    whole, core = chosen(["durability", "durability-core"], Stage.TEST)
+    whole, core = chosen(["durability", "durability-core"], TEST)
     assert core.command == f"{whole.command} -m core"
 
 
@@ -120,7 +144,7 @@ def test_every_need_is_a_part_and_no_two_parts_have_one_name() -> None:
     names = [part.name for part in PARTS]
     assert len(set(names)) == len(names)
     assert {name for part in PARTS for name in part.needs} <= set(names)
-    assert {it.name for it in with_needs(chosen(["api"], Stage.TEST))} == {"api", "python", "build", "rocksdb"}
+    assert {it.name for it in with_needs(chosen(["api"], TEST))} == {"api", "python", "build", "rocksdb"}
 
 
 @pytest.fixture
@@ -162,3 +186,55 @@ def test_a_key_follows_the_content_of_the_inputs_committed_or_not(repository: Pa
     assert key() == before
     (repository / "a.rs").unlink()
     assert key() not in (before, changed)
+
+
+@pytest.fixture
+def ci(repository: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch):
+    """Runs CI in `repository`. Returns its exit status and the parts that ran. `last` fails while the file `broken` exists."""
+    cache = tmp_path_factory.mktemp("cache")
+    log = cache / "log"
+    stages = {Stage.CI: Share(60)}
+    parts = (
+        Part("always", f"echo always >>{log}", inputs=("a.rs", "a.md"), stages=stages),
+        Part("suite", f"echo suite >>{log}; test ! -e broken-suite", inputs=("a.rs", "a.md"), stages=stages, subject=("a.md",)),
+        Part("last", f"echo last >>{log}; test ! -e broken", inputs=("a.rs",), stages={Stage.CI: Share(0)}),
+    )
+    monkeypatch.setattr("runner.main.PARTS", parts)
+    monkeypatch.setattr("runner.main.ROOT", repository)
+    monkeypatch.setattr("runner.stamps.TOOLS", ())
+    monkeypatch.setattr("signal.signal", lambda *_: None)
+    monkeypatch.setattr("os.environ", {"PATH": os.environ["PATH"], "ANABRANCH_CACHE": str(cache), "CI": "true"})
+
+    def run_ci(*arguments: str) -> tuple[int, list[str]]:
+        log.write_text("")
+        monkeypatch.setattr("sys.argv", ["run", "--ci", *arguments])
+        return main(), log.read_text().split()
+
+    return run_ci
+
+
+def test_ci_skips_only_a_suite_that_has_passed_with_the_same_subject(ci, repository: Path) -> None:
+    assert ci() == (0, ["always", "suite", "last"])
+    assert ci() == (0, ["always", "last"])
+    (repository / "a.rs").write_text("two")
+    assert ci() == (0, ["always", "last"])
+    (repository / "a.md").write_text("two")
+    (repository / "broken-suite").touch()
+    assert ci() == (1, ["always", "suite", "last"])
+    assert ci() == (1, ["always", "suite", "last"])
+
+
+def test_a_resumed_ci_runs_what_has_failed_or_changed(ci, repository: Path) -> None:
+    (repository / "broken").touch()
+    assert ci() == (1, ["always", "suite", "last"])
+    (repository / "broken").unlink()
+    assert ci("--resume") == (0, ["last"])
+    (repository / "a.rs").write_text("two")
+    assert ci("--resume") == (0, ["always", "last"])
+
+
+def test_a_part_over_its_budget_is_named_and_passes(ci, capfd: pytest.CaptureFixture) -> None:
+    assert ci()[0] == 0
+    output = capfd.readouterr().out
+    assert "Over budget: last " in output
+    assert output.endswith("3 passed, 0 failed\n")

@@ -42,7 +42,7 @@ pub fn run(args: &BenchArgs) -> Failure {
     Failure::Other(if error.kind() == ErrorKind::NotFound {
         anyhow!(
             "{GENERATOR} is neither beside this binary nor on the PATH: copy it from the release archive, or run \
-             `cargo install --locked --path tests/bench` in the sources"
+             `make dev` or `cargo install --locked --path tests/bench` in the sources"
         )
     } else {
         anyhow!("cannot run {}: {error}", generator.display())

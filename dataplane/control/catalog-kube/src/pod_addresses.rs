@@ -20,6 +20,7 @@ struct SlicePods {
 }
 
 /// Calls `emit` with the addresses and the zones of all shard pods after each change.
+#[expect(clippy::implicit_hasher, reason = "this function creates the maps")]
 pub fn follow_pod_addresses<'a>(
     client: kube::Client,
     namespace: &'a str,

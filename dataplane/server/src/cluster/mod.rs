@@ -56,7 +56,7 @@ async fn follow_release(tls: InternalTls, namespace: String) {
     // Without a client, the start of the process fails with the reason.
     if let Ok(client) = client().await {
         follow_tls_removal(client, &namespace, &|is_removed| {
-            tls.set_removed(is_removed)
+            tls.set_removed(is_removed);
         })
         .await;
     }

@@ -109,7 +109,7 @@ PARTS = (
     Part("build-simulation", "tools/setup/build.sh dev anabranch-simulation", needs=("rocksdb",), budget_seconds=10),
     Part("release", "tools/setup/build.sh release", needs=("build",)),
     # The parts that take all cores come first, so that no core is idle while they wait for their turn.
-    compiling_check("lints", 90, f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
+    compiling_check("lints", 70, f"tools/setup/cargo.sh {CLIPPY}", *WORKSPACE, needs=("rocksdb",)),
     Part(
         "unit",
         "tools/setup/unit.sh",
@@ -117,7 +117,7 @@ PARTS = (
         (*WORKSPACE, "tests/chart/operator-network.json"),
         ("build-tests", "python"),
         "check",
-        {Stage.TEST: Share(200, f"--skip {DETERMINISM}"), Stage.CI: Share(30, DETERMINISM), Stage.DATA: Share(600)},
+        {Stage.TEST: Share(230, f"--skip {DETERMINISM}"), Stage.CI: Share(30, DETERMINISM), Stage.DATA: Share(600)},
     ),
     Part(
         "simulation",
@@ -125,11 +125,11 @@ PARTS = (
         Lane.CPU,
         (*RUST, "tests/simulation"),
         ("build-simulation",),
-        stages={Stage.TEST: Share(40), Stage.DATA: Share(500)},
+        stages={Stage.TEST: Share(30), Stage.DATA: Share(500)},
     ),
     # Only this crate has an example in its documentation that compiles.
     compiling_check(
-        "doctests", 10, "tools/setup/cargo.sh test --locked --doc -p anabranch-client", *RUST, needs=("build-tests",)
+        "doctests", 20, "tools/setup/cargo.sh test --locked --doc -p anabranch-client", *RUST, needs=("build-tests",)
     ),
     compiling_check("shared-build", 10, "tests/boundaries/shared_build.py", *WORKSPACE, needs=("build", "build-tests")),
     compiling_check("generated", 15, "tests/boundaries/generated.sh", *GENERATED, needs=("rocksdb", "python")),
@@ -147,8 +147,8 @@ PARTS = (
         },
         subject=subject(*INSTALLATION, "docs/start", crates=("api/console/build.rs",)),
     ),
-    sdk("rust", 30, Lane.CPU),
-    sdk("go", 30, Lane.CPU),
+    sdk("rust", 60, Lane.CPU),
+    sdk("go", 60, Lane.CPU),
     tests_of_release("0.5", "5cd5513", 900),
     tests_of_release("0.4", "f92d422", 400),
     # Each worker keeps an installation, and many stories add one. With more workers, the probes of pods time out on two cores.
@@ -186,7 +186,7 @@ PARTS = (
         Lane.CLUSTER,
         STORIES,
         (*BUILT, "kubernetes"),
-        stages={Stage.CI: Share(330)},
+        stages={Stage.CI: Share(240)},
     ),
     Part(
         "durability",
@@ -194,7 +194,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/durability", "tests/bench"),
         BUILT,
-        stages={Stage.TEST: Share(60, "-m core"), Stage.CI: Share(300, "-m 'not core'"), Stage.DATA: Share(900)},
+        stages={Stage.TEST: Share(40, "-m core"), Stage.CI: Share(130, "-m 'not core'"), Stage.DATA: Share(900)},
         subject=subject(
             "tests/durability",
             crates=(
@@ -213,7 +213,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/tiering", "tests/durability", "docs/operate/bucket.md"),
         BUILT,
-        stages={Stage.TEST: Share(60, "-m core"), Stage.CI: Share(200, "-m 'not core'"), Stage.DATA: Share(400)},
+        stages={Stage.TEST: Share(20, "-m core"), Stage.CI: Share(60, "-m 'not core'"), Stage.DATA: Share(400)},
         subject=subject(
             "tests/tiering",
             "docs/operate/bucket.md",
@@ -226,14 +226,14 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/backup", "tests/pipes", "tests/api/java", "tests/api/flink", "docs/operate"),
         BUILT,
-        stages={Stage.TEST: Share(60, "-m core"), Stage.CI: Share(200, "-m 'not core'"), Stage.DATA: Share(600)},
+        stages={Stage.TEST: Share(40, "-m core"), Stage.CI: Share(110, "-m 'not core'"), Stage.DATA: Share(600)},
         subject=subject(
             "tests/backup",
             "docs/operate",
             crates=("storage/backup", "storage/bucket", "storage/shard", "control/catalog", "services"),
         ),
     ),
-    replace(sdk("java", 200), command="tests/api/java/test.sh"),
+    replace(sdk("java", 260), command="tests/api/java/test.sh"),
     Part(
         "api",
         "tools/setup/pytest.sh 5 harness api/python",
@@ -241,7 +241,7 @@ PARTS = (
         (*SERVER, "tests/api/python", "SECURITY.md", "docs/deploy/expose.md", "docs/pipes/channels.md"),
         BUILT,
         stages={
-            Stage.TEST: Share(240),
+            Stage.TEST: Share(150),
             # Only the two named tests have other inputs at night.
             Stage.DATA: Share(400, "-k 'nightly or test_generated_keys_and_policies or test_garbage_of_every_kind'"),
         },
@@ -253,7 +253,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "tests/pipes"),
         BUILT,
-        stages={Stage.TEST: Share(60)},
+        stages={Stage.TEST: Share(40)},
     ),
     Part(
         "pipes",
@@ -261,7 +261,7 @@ PARTS = (
         Lane.WAITING,
         PIPES,
         (*BUILT, "pipe-targets"),
-        stages={Stage.CI: Share(600, "-m 'not core'"), Stage.DATA: Share(600, "-m 'not core and not nightly'")},
+        stages={Stage.CI: Share(450, "-m 'not core'"), Stage.DATA: Share(600, "-m 'not core and not nightly'")},
         subject=subject(
             "tests/pipes",
             "tests/examples",
@@ -288,7 +288,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "operator", "charts", "tests/bench", "tests/pipes", "tests/api/python", "tests/releases", "tools/reference"),
         BUILT,
-        stages={Stage.CI: Share(200), Stage.COMPATIBILITY: Share(100, "-m 'nightly and not old_release'")},
+        stages={Stage.CI: Share(260), Stage.COMPATIBILITY: Share(100, "-m 'nightly and not old_release'")},
     ),
     Part(
         "manual",
@@ -296,7 +296,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, *MANUAL, "tests/api/python", "tests/pipes"),
         (*BUILT, "pipe-targets"),
-        stages={Stage.CI: Share(200), Stage.COMPATIBILITY: Share(300)},
+        stages={Stage.CI: Share(70), Stage.COMPATIBILITY: Share(100)},
         subject=subject(*MANUAL, crates=("commands", "api/status", "runtime/user-files")),
     ),
     Part(
@@ -382,30 +382,30 @@ PARTS = (
         BUILT,
         stages={Stage.COMPATIBILITY: Share(200)},
     ),
-    sdk("moto", 60),
-    sdk("node", 60),
-    sdk("cli", 60),
+    sdk("moto", 40),
+    sdk("node", 40),
+    sdk("cli", 20),
     Part(
         "chart",
         "tests/chart/test.sh",
         Lane.WAITING,
         CHART,
         ("kubernetes",),
-        stages={Stage.CI: Share(200), Stage.CLUSTER: Share(200)},
+        stages={Stage.CI: Share(300), Stage.COMPATIBILITY: Share(300)},
         subject=CHART,
     ),
-    check("format", 20, "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
+    check("format", 10, "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
     check("format-python", 5, "tools/setup/ruff.sh", "*.py", "ruff.toml", "tests/requirements.txt", needs=("python",)),
     check("mypy", 20, "tests/lints/run mypy", "*.py", "tests/lints", needs=("python",)),
-    check("oxlint", 5, "tests/lints/run oxlint", "*.ts", "*.tsx", "*.mts", "tests/lints"),
+    check("oxlint", 10, "tests/lints/run oxlint", "*.ts", "*.tsx", "*.mts", "tests/lints"),
     # Not every script has an ending.
-    check("shellcheck", 10, "tests/lints/run shellcheck", ".", ":(exclude)*.rs", ":(exclude)*.md"),
+    check("shellcheck", 15, "tests/lints/run shellcheck", ".", ":(exclude)*.rs", ":(exclude)*.md"),
     check("actionlint", 5, "tests/lints/run actionlint", ".github", "tests/lints"),
-    check("boundaries", 20, "tests/boundaries/crates.py && tests/boundaries/cycles.py", "*.rs", "*.toml", "tests/boundaries"),
+    check("boundaries", 10, "tests/boundaries/crates.py && tests/boundaries/cycles.py", "*.rs", "*.toml", "tests/boundaries"),
     check("dependencies", 10, "tests/boundaries/deny.sh", "*.toml", "Cargo.lock", "tests/boundaries"),
     check(
         "links",
-        20,
+        10,
         f"tools/setup/pytest.sh 0 {' '.join(MANUAL_CHECKS)}; tests/docs/links.py .",
         "*.md",
         "crds/yaml",
@@ -414,7 +414,7 @@ PARTS = (
         "tests/demo/*.yaml",
         needs=("python",),
     ),
-    check("runner", 30, "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
+    check("runner", 40, "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
     check(
         "bench-tools",
         10,

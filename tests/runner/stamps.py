@@ -1,7 +1,7 @@
 """Remembers with which inputs a part passed, so that it runs again only when something that it depends on has changed.
 
-The key covers the content of the inputs in the work tree, committed or not, and the versions of the tools. A stamp is an empty
-file in the cache.
+The key covers the content of the inputs in the work tree, committed or not. A stamp is a file in the cache with the versions of
+the tools. A tool that was installed later does not outdate it, because the first run on a machine installs some.
 """
 
 from __future__ import annotations
@@ -36,7 +36,8 @@ class Stamps:
         self._folder = folder
 
     def has(self, part: Part, key: str) -> bool:
-        return (self._folder / f"{part.name}-{key}").exists()
+        stamp = self._folder / f"{part.name}-{key}"
+        return stamp.exists() and set(stamp.read_text().splitlines()) <= self._tools
 
     def write(self, part: Part, key: str) -> None:
         """`key` is from before the part ran: a file that was edited meanwhile is not tested."""
@@ -44,7 +45,7 @@ class Stamps:
         for stamp in self._folder.iterdir():
             if time.time() - stamp.stat().st_mtime > KEPT_SECONDS:
                 stamp.unlink(missing_ok=True)
-        (self._folder / f"{part.name}-{key}").touch()
+        (self._folder / f"{part.name}-{key}").write_text("\n".join(sorted(self._tools)))
 
     def list_of_tests(self, part: Part, key: str) -> Path:
         """The file in which `runner.resume` lists the tests of a part that have passed."""
@@ -55,10 +56,9 @@ class Stamps:
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def key(self, part: Part) -> str:
-        return digest_of(part.command, self._tools, *self._contents(part.inputs))
+        return digest_of(part.command, *self._contents(part.inputs))
 
     def subject_key(self, part: Part) -> str:
-        """Without the tools: the first run on a machine installs some, and the second would then run every suite again."""
         return digest_of(part.command, *self._contents(part.subject))
 
     def _contents(self, inputs: tuple[str, ...]) -> list[str]:
@@ -84,7 +84,8 @@ class Stamps:
         return done.stdout.splitlines()
 
     @cached_property
-    def _tools(self) -> str:
+    def _tools(self) -> set[str]:
         """What is missing has no version: it is installed when a part needs it."""
         done = (subprocess.run(command, shell=True, capture_output=True, text=True, cwd=self._root) for command in TOOLS)
-        return "\n".join(it.stdout for it in done)
+        # dpkg-query also lists a package that another one only suggests, with an empty version.
+        return {line for it in done for line in it.stdout.splitlines() if not line.endswith("\t")}

@@ -188,6 +188,18 @@ def test_a_key_follows_the_content_of_the_inputs_committed_or_not(repository: Pa
     assert key() not in (before, changed)
 
 
+def test_a_changed_tool_outdates_a_stamp_and_a_new_one_does_not(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    part = Part("a", "true")
+
+    def stamps(*tools: str) -> Stamps:
+        monkeypatch.setattr("runner.stamps.TOOLS", [f"printf '{tool}'" for tool in tools])
+        return Stamps(tmp_path, tmp_path)
+
+    stamps("rustc 1", "maven\t").write(part, "key")
+    assert stamps("rustc 1", "maven\t3").has(part, "key")
+    assert not stamps("rustc 2", "maven\t").has(part, "key")
+
+
 @pytest.fixture
 def ci(repository: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch):
     """Runs CI in `repository`. Returns its exit status and the parts that ran. `last` fails while the file `broken` exists."""

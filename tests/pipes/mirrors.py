@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import math
 import time
 from dataclasses import dataclass, field
 from pipes import kpl
+from pipes.sources import Kinesalite
 from pipes.test_formats import listed
 from typing import Any
 
@@ -90,7 +92,7 @@ class Mirror:
     shards: int = 2
     is_fan_out: bool = False
     name: str = field(default_factory=lambda: k.unique_name("mirror"))
-    #: When the source acknowledged each record, in the order of the puts.
+    #: The latest time at which each record has arrived at the source, in the order of the puts.
     written: dict[kpl.Member, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -109,7 +111,9 @@ class Mirror:
         batch = [(f"key-{key}", b"\xff\x00%d" % (len(self.written) + key)) for key in range(keys)]
         records = [{"PartitionKey": key, "Data": data} for key, data in batch]
         assert not self.there.put_records(StreamName=self.name, Records=records).get("FailedRecordCount")
-        self.written |= dict.fromkeys(batch, time.time())
+        # kinesalite dates a new shard, and the first records in it, at the next full second.
+        arrival = math.floor(time.time()) + 1 if isinstance(self.source, Kinesalite) else time.time()
+        self.written |= dict.fromkeys(batch, arrival)
 
     def copies(self) -> list[kpl.Member]:
         return kpl.read_as_kcl(self.here, self.target)

@@ -37,10 +37,15 @@ class Exceptions:
 
 
 NO_DISCARD = "a pipe with a retry limit and no onFailure waits at a rejected record until another one gets through"
+POSTDATED = {
+    "pipes/test_mirror.py::test_each_record_arrives_once_and_in_order_through_reshards_on_both_sides[kinesalite]": (
+        "it takes the time of a response for that of the arrival, which kinesalite puts up to a second later in a new shard"
+    )
+}
 
 #: By commit, the newest first.
 RELEASES = {
-    "5cd5513": Exceptions(),
+    "5cd5513": Exceptions(racy=POSTDATED),
     "f92d422": Exceptions(
         corrected={
             "api/python/test_put_resource_policy.py::test_a_text_that_is_no_json_is_refused_in_awss_words": (
@@ -65,6 +70,7 @@ RELEASES = {
             "pipes/test_warnings.py::test_a_stored_position_covers_only_records_that_are_counted": NO_DISCARD,
         },
         racy={
+            **POSTDATED,
             "api/python/test_status.py::test_the_status_names_the_hot_key_and_the_full_shard": (
                 "its polls are its load, and their growing pauses can keep that below the shard's limit"
             ),

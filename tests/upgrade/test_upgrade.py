@@ -39,9 +39,8 @@ def released_image():
 
 def load_released_image(cluster):
     assert released_image() != image.name(), "raise the version: see RELEASING.md"
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(image, "name", released_image)
-        cluster.load_image(RELEASE, lambda file: image.build(file, built(RELEASE) / "bin"))
+    tag = released_image().rpartition(":")[2]
+    cluster.load_image(RELEASE, lambda file: image.build(file, built(RELEASE) / "bin", tag=tag))
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from bench.comparison.runs import number
 from bench.comparison.selection import positive
 from bench.paired.builds import Build
 from bench.paired.experiment import Experiment, Side, Turn, warm_experiment
-from bench.paired.ratio import PAIRS_MIN, Ratio, order, verdict
+from bench.paired.ratio import ROUNDS_MIN, Ratio, order, verdict
 from bench.paired.row import Row
 from bench.replicated import testbed
 
@@ -33,37 +33,41 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="make compare", description=__doc__)
     Build.add_flags(parser)
     Row.add_flags(parser)
-    parser.add_argument("--pairs", type=positive, default=12, help="four times as many halve the interval (default: 12)")
-    parser.add_argument("--seconds", type=positive, default=2, help="of the load in a turn (default: 2)")
+    parser.add_argument("--rounds", type=positive, default=12, help="four times as many halve the interval (default: 12)")
+    parser.add_argument("--seconds", type=positive, default=1, help="of the load in a turn (default: 1)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster and both builds for the next run with --keep")
     chosen = parser.parse_args()
     if not (chosen.commit or chosen.binaries or chosen.down):
         parser.error("name a commit, or a folder with --binaries")
-    if chosen.pairs < PAIRS_MIN or chosen.pairs % 2:
-        parser.error(f"--pairs must be even and at least {PAIRS_MIN}, so that both builds go first equally often")
+    if chosen.rounds < ROUNDS_MIN:
+        parser.error(f"--rounds must be at least {ROUNDS_MIN}")
     return chosen
 
 
-def compare(experiment: Experiment, pairs: int, seconds: int) -> str:
+def by_round(turns: list[Turn], figure: Callable[[Turn], float]) -> list[float]:
+    """The mean of the two turns that a side has in each round."""
+    return [(figure(first) + figure(second)) / 2 for first, second in zip(turns[::2], turns[1::2], strict=True)]
+
+
+def compare(experiment: Experiment, rounds: int, seconds: int) -> str:
     """Runs the turns, and returns the report."""
     base, tree = experiment.sides
     turns: dict[Side, list[Turn]] = {base: [], tree: []}
     begun = {side: side.counters() for side in turns}
-    for count, pair in enumerate(order(base, tree, pairs), start=1):
-        for side in pair:
+    for count in range(1, rounds + 1):
+        for side in order(base, tree):
             turns[side].append(experiment.turn(side, seconds))
-        old = turns[base][-1].micros
-        new = turns[tree][-1].micros
-        print(f"bench: pair {count} of {pairs}: {number(old)} and {number(new)} µs, ratio {new / old:.3f}", file=sys.stderr)
+        old, new = (by_round(turns[side], FIGURES[TOTAL])[-1] for side in (base, tree))
+        print(f"bench: round {count} of {rounds}: {number(old)} and {number(new)} µs, ratio {new / old:.3f}", file=sys.stderr)
 
     lines = [line("", base.title, tree.title, "ratio (95 % interval)")]
     ratios = {}
     for name, figure in FIGURES.items():
-        old_figures = [figure(turn) for turn in turns[base]]
-        new_figures = [figure(turn) for turn in turns[tree]]
+        old_figures = by_round(turns[base], figure)
+        new_figures = by_round(turns[tree], figure)
         ratios[name] = Ratio.of(new_figures, old_figures)
-        means = (number(statistics.geometric_mean(figures)) for figures in (old_figures, new_figures))
-        lines.append(line(name, *means, str(ratios[name])))
+        medians = (number(statistics.median(figures)) for figures in (old_figures, new_figures))
+        lines.append(line(name, *medians, str(ratios[name])))
 
     # Work that a build postpones until after its turn is in no figure above, and shows here.
     between = {side: side.counters() - begun[side] for side in turns}
@@ -95,8 +99,8 @@ def main() -> None:
         testbed.running_cluster(chosen.keep) as cluster,
         warm_experiment(cluster, builds, chosen.set, row) as experiment,
     ):
-        report = compare(experiment, chosen.pairs, chosen.seconds)
-        print(f"\n{row}; {chosen.pairs} pairs of {chosen.seconds} s\n\n{report}\n", file=results, flush=True)
+        report = compare(experiment, chosen.rounds, chosen.seconds)
+        print(f"\n{row}; {chosen.rounds} rounds of four turns of {chosen.seconds} s\n\n{report}\n", file=results, flush=True)
 
 
 if __name__ == "__main__":

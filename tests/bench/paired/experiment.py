@@ -2,9 +2,10 @@
 
 A pod keeps working after a load has ended: it regroups and compacts what it has written. So a turn lasts until the gateway and
 the pods are at rest again. That work then counts for the build that caused it, and does not slow the next turn.
+What idle processes use during that wait does not count, because the length of the wait is partly chance.
 
 Such work comes in large jobs, of which a turn has one more or one less by chance. Where the row allows it, all builds therefore
-get the same number of calls instead of the same time. Their logs grow alike, and their jobs fall into the same pairs of turns.
+get the same number of calls instead of the same time. Their logs grow alike, and their jobs fall into the same rounds.
 """
 
 from __future__ import annotations
@@ -121,14 +122,14 @@ class Side:
         except OSError as error:
             raise RuntimeError(f"a process of {self.title} has ended") from error
 
-    def idle_cores(self) -> float:
+    def idle(self) -> Counters:
         """The lowest of three measurements, because the pods may still be finishing their start."""
         found = []
         for _ in range(3):
             before = self.counters()
             time.sleep(REST_SECONDS)
-            found.append((self.counters() - before).cores)
-        return min(found)
+            found.append(self.counters() - before)
+        return min(found, key=lambda used: used.cores)
 
     def until_at_rest(self, cores_max: float) -> Counters:
         """Returns the counters of the moment when the rest began."""
@@ -153,7 +154,8 @@ class Experiment:
         self._row = row
         self._calls_per_second = FIRST_CALLS / STEP.seconds
         with ThreadPoolExecutor() as pool:
-            self.rest_cores_max = REST_FACTOR * max(pool.map(Side.idle_cores, sides)) + REST_MARGIN_CORES
+            self._idle = dict(zip(sides, pool.map(Side.idle, sides), strict=True))
+        self.rest_cores_max = REST_FACTOR * max(idle.cores for idle in self._idle.values()) + REST_MARGIN_CORES
 
     def warm_up(self) -> None:
         for side in self.sides if self._row.workload == "get-records" else ():
@@ -172,9 +174,14 @@ class Experiment:
     def turn(self, side: Side, seconds: int) -> Turn:
         before = side.counters()
         report = self._run(side, seconds)
-        used = side.until_at_rest(self.rest_cores_max) - before
-        records = report["records"]
-        return Turn(1e6 * used.gateway_seconds / records, 1e6 * used.pod_seconds / records, runs.rate(report), used)
+        load_end = time.monotonic()
+        at_rest = side.until_at_rest(self.rest_cores_max)
+        used = at_rest - before
+        idle = self._idle[side]
+        idle_periods = (at_rest.seconds - load_end) / idle.seconds
+        gateway_micros = 1e6 * (used.gateway_seconds - idle_periods * idle.gateway_seconds) / report["records"]
+        pod_micros = 1e6 * (used.pod_seconds - idle_periods * idle.pod_seconds) / report["records"]
+        return Turn(gateway_micros, pod_micros, runs.rate(report), used)
 
     def _run(self, side: Side, seconds: int) -> dict:
         flags = list(self._row.flags)

@@ -4,37 +4,38 @@ import random
 
 import pytest
 
-from bench.paired.ratio import Ratio, order, student_t, verdict
-
-
-def test_each_side_goes_first_in_every_other_pair():
-    assert "".join(side for pair in order("A", "B", 4) for side in pair) == "ABBAABBA"
+from bench.paired.ratio import ROUNDS_MIN, Ratio, order, ranks_outside, verdict
 
 
 def test_a_steady_drift_of_the_machine_cancels_out():
-    costs = {"old": [], "new": []}
-    for moment, side in enumerate(side for pair in order("old", "new", 12) for side in pair):
-        costs[side].append(50 * 1.02**moment)
-    assert Ratio.of(costs["new"], costs["old"]).mean == pytest.approx(1)
+    costs = {"old": 0, "new": 0}
+    for moment, side in enumerate(order("old", "new")):
+        costs[side] += 50 + moment
+    assert costs["new"] == costs["old"]
 
 
-@pytest.mark.parametrize(("degrees", "quantile"), [(3, 3.182), (5, 2.571), (11, 2.201), (60, 2.000)])
-def test_the_quantile_is_that_of_the_tables(degrees, quantile):
-    assert student_t(degrees) == pytest.approx(quantile, abs=0.01)
+@pytest.mark.parametrize(("count", "outside"), [(ROUNDS_MIN, 0), (9, 1), (12, 2), (20, 5), (50, 17)])
+def test_the_ranks_are_those_of_the_tables(count, outside):
+    assert ranks_outside(count) == outside
 
 
-def test_noise_that_both_turns_of_a_pair_share_does_not_hide_a_gain():
-    assert verdict(Ratio.of([47.4, 95.2, 66.4, 57.1], [50, 100, 70, 60])).startswith("faster: 5.0 % less")
+def test_noise_that_both_sides_of_a_round_share_does_not_hide_a_gain():
+    old = [50, 100, 70, 60, 40, 80]
+    assert verdict(Ratio.of([0.95 * cost for cost in old], old)).startswith("faster: 5.0 % less")
 
 
-def test_the_interval_contains_the_true_ratio_in_19_of_20_comparisons():
+def test_two_disturbed_rounds_do_not_hide_a_gain():
+    assert verdict(Ratio.of([95] * 10 + [150, 290], [100] * 12)).startswith("faster: 5.0 % less")
+
+
+def test_the_interval_contains_the_true_ratio_in_at_least_19_of_20_comparisons():
     noise = random.Random(1)
 
     def costs(mean: float) -> list[float]:
-        return [mean * noise.lognormvariate(0, 0.05) for _ in range(6)]
+        return [mean * noise.lognormvariate(0, 0.05) for _ in range(12)]
 
     ratios = [Ratio.of(costs(95), costs(100)) for _ in range(2000)]
-    assert sum(ratio.low < 0.95 < ratio.high for ratio in ratios) == pytest.approx(1900, abs=30)
+    assert 1900 <= sum(ratio.low < 0.95 < ratio.high for ratio in ratios) < 1960
 
 
 def test_a_difference_needs_the_whole_interval_on_one_side():

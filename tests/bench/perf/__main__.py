@@ -24,14 +24,15 @@ from bench.replicated import testbed
 from image.anabranch import ROOT
 
 #: Virtual machines often have no other event. The frequency avoids sampling in step with timers.
-SAMPLING = ("--event", "cpu-clock", "--freq", "997", "--call-graph", "fp")
+#: With `--pid` in place of all processes, perf keeps a core busy once a thread has ended.
+SAMPLING = ("--all-cpus", "--event", "cpu-clock", "--freq", "997", "--call-graph", "fp")
 PERF_SECONDS_MAX = 300
 DATA = "perf.data"
 #: perf copies the binaries out of the containers into this folder, so that the data stays readable without the pods.
 SYMBOLS = "symbols"
 DEBUG_FILES = Path("/usr/lib/debug/.build-id")
 FUNCTIONS_IN_FILE = 100
-FUNCTIONS_PRINTED = 8
+FUNCTIONS_PRINTED = 12
 
 
 def parse() -> argparse.Namespace:
@@ -48,9 +49,9 @@ def perf(folder: Path, *arguments: str) -> list[str]:
 
 
 @contextlib.contextmanager
-def recording(pids: list[int], folder: Path) -> Iterator[None]:
+def recording(folder: Path) -> Iterator[None]:
     """perf records for as long as its command runs. That is `cat`, whose echo shows the start, and which ends with its input."""
-    command = perf(folder, "record", *SAMPLING, "--output", str(folder / DATA), "--pid", ",".join(map(str, pids)), "--", "cat")
+    command = perf(folder, "record", *SAMPLING, "--output", str(folder / DATA), "--", "cat")
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as recorder:
         try:
             recorder.stdin.write(b"\n")
@@ -93,7 +94,9 @@ def write_reports(folder: Path, title: str, side: Side, turn: Turn) -> str:
         (folder / f"{name}.folded").write_text(stacks.folded(found))
         heading = f"{title}\n{name} (--pid {','.join(map(str, pids))})"
         (folder / f"{name}.txt").write_text(f"{heading}: {stacks.summary(found, micros, FUNCTIONS_IN_FILE)}")
-        parts.append(f"{name}: {stacks.summary(found, micros, FUNCTIONS_PRINTED)}".rstrip())
+        # The last table begins with `main` and the runtime, so its first rows say nothing.
+        short_form = stacks.summary(found, micros, FUNCTIONS_PRINTED).rpartition("\n\n")[0]
+        parts.append(f"{name}: {short_form}")
     parts.append(f"written: {folder}/gateway.txt, pods.txt, gateway.folded, pods.folded")
     parts.append(f"to browse: {' '.join(perf(folder, 'report', '--input', str(folder / DATA)))}")
     return "\n\n".join(parts)
@@ -120,7 +123,7 @@ def main() -> None:
         (side,) = experiment.sides
         # The binaries of an earlier profile would pile up here.
         shutil.rmtree(chosen.out / SYMBOLS, ignore_errors=True)
-        with recording([*side.gateway_pids, *side.pod_pids], chosen.out):
+        with recording(chosen.out):
             turn = experiment.turn(side, chosen.seconds)
         title = f"{build.title}: {row}; {turn.records_per_second:,.0f} records/s"
         print(f"\n{write_reports(chosen.out, title, side, turn)}\n", file=results, flush=True)

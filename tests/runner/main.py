@@ -149,13 +149,20 @@ def main() -> int:
     if is_resumable or asked.resume or (run is TEST and not os.environ.get("CI")):
         unchanged = [it for it in skippable if it in parts and it.inputs and stamps.has(it, keys[it.name])]
         parts = leave_out(parts, unchanged, "Passed before with the same inputs")
+    earned = {part.name: [known[part.name] for known in (keys, subject_keys) if part.name in known] for part in parts}
+    as_chosen = {part.name: part for part in parts}
+    # A failure must not leave the stamp of an earlier pass.
+    for part in parts:
+        for key in earned[part.name]:
+            stamps.remove(part, key)
     if is_resumable:
         parts = [resumable(part, stamps.list_of_tests(part, keys[part.name])) for part in parts]
 
     def passed(part: Part) -> None:
-        for known in (keys, subject_keys):
-            if part.name in known and not only:
-                stamps.write(part, known[part.name])
+        # After an edit during the run, it is unknown which content the part has tested.
+        if not only and part.name in keys and stamps.key(as_chosen[part.name]) == keys[part.name]:
+            for key in earned[part.name]:
+                stamps.write(part, key)
 
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     began = time.monotonic()

@@ -24,6 +24,8 @@ TOOLS = (
     "node --version",
     "dpkg-query --show base-files g++ faketime openssl runc nftables default-jdk-headless maven",
 )
+#: They change what a part tests.
+SETTINGS = ("ANABRANCH_BIN", "ANABRANCH_TURN")
 
 
 def digest_of(*lines: str) -> str:
@@ -40,12 +42,14 @@ class Stamps:
         return stamp.exists() and set(stamp.read_text().splitlines()) <= self._tools
 
     def write(self, part: Part, key: str) -> None:
-        """`key` is from before the part ran: a file that was edited meanwhile is not tested."""
         self._folder.mkdir(parents=True, exist_ok=True)
         for stamp in self._folder.iterdir():
             if time.time() - stamp.stat().st_mtime > KEPT_SECONDS:
                 stamp.unlink(missing_ok=True)
         (self._folder / f"{part.name}-{key}").write_text("\n".join(sorted(self._tools)))
+
+    def remove(self, part: Part, key: str) -> None:
+        (self._folder / f"{part.name}-{key}").unlink(missing_ok=True)
 
     def list_of_tests(self, part: Part, key: str) -> Path:
         """The file in which `runner.resume` lists the tests of a part that have passed."""
@@ -56,10 +60,14 @@ class Stamps:
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def key(self, part: Part) -> str:
-        return digest_of(part.command, *self._contents(part.inputs))
+        return self._key(part, part.inputs)
 
     def subject_key(self, part: Part) -> str:
-        return digest_of(part.command, *self._contents(part.subject))
+        return self._key(part, part.subject)
+
+    def _key(self, part: Part, paths: tuple[str, ...]) -> str:
+        settings = (os.environ.get(name, "") for name in SETTINGS)
+        return digest_of(part.command, *settings, *self._contents(paths))
 
     def _contents(self, inputs: tuple[str, ...]) -> list[str]:
         """`MODE HASH PATH` of each file, as Git would commit it now."""

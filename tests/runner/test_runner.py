@@ -202,12 +202,12 @@ def test_a_changed_tool_outdates_a_stamp_and_a_new_one_does_not(tmp_path: Path, 
 
 @pytest.fixture
 def ci(repository: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch):
-    """Runs CI in `repository`. Returns its exit status and the parts that ran. `last` fails while the file `broken` exists."""
+    """Runs CI in `repository`. Returns its exit status and the parts that ran. Files make a part fail or edit an input."""
     cache = tmp_path_factory.mktemp("cache")
     log = cache / "log"
     stages = {Stage.CI: Share(60)}
     parts = (
-        Part("always", f"echo always >>{log}", inputs=("a.rs", "a.md"), stages=stages),
+        Part("always", f"echo always >>{log}; [ ! -e edit ] || echo two >a.md", inputs=("a.rs", "a.md"), stages=stages),
         Part("suite", f"echo suite >>{log}; test ! -e broken-suite", inputs=("a.rs", "a.md"), stages=stages, subject=("a.md",)),
         Part("last", f"echo last >>{log}; test ! -e broken", inputs=("a.rs",), stages={Stage.CI: Share(0)}),
     )
@@ -243,6 +243,28 @@ def test_a_resumed_ci_runs_what_has_failed_or_changed(ci, repository: Path) -> N
     assert ci("--resume") == (0, ["last"])
     (repository / "a.rs").write_text("two")
     assert ci("--resume") == (0, ["always", "last"])
+
+
+def test_a_failure_outdates_an_earlier_pass(ci, repository: Path) -> None:
+    assert ci()[0] == 0
+    (repository / "broken").touch()
+    assert ci() == (1, ["always", "last"])
+    assert ci("--resume") == (1, ["last"])
+
+
+def test_a_pass_with_another_binary_or_turn_does_not_count(ci) -> None:
+    assert ci()[0] == 0
+    for name in ("ANABRANCH_BIN", "ANABRANCH_TURN"):
+        os.environ[name] = "other"
+        assert ci("--resume") == (0, ["always", "suite", "last"])
+
+
+def test_a_part_whose_inputs_change_during_the_run_gets_no_stamp(ci, repository: Path) -> None:
+    (repository / "edit").touch()
+    assert ci()[0] == 0
+    (repository / "edit").unlink()
+    (repository / "a.md").write_text("one")
+    assert ci("--resume") == (0, ["always", "suite"])
 
 
 def test_a_part_over_its_budget_is_named_and_passes(ci, capfd: pytest.CaptureFixture) -> None:

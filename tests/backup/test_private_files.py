@@ -20,6 +20,7 @@ def open_to_others(paths) -> list[str]:
     return [str(it) for it in paths if it.stat().st_mode & 0o077]
 
 
+@pytest.mark.core
 def test_new_and_existing_files_are_private(tmp_path: Path):
     data, bucket, restored = tmp_path / "data", tmp_path / "bucket", tmp_path / "restored"
     bucket.mkdir()

@@ -36,6 +36,8 @@ CHART = (
     "docs/operate/monitoring.md",
     "tests/alerts",
 )
+#: The crates that pass on, and report, what happens to the data of a shard.
+AROUND_SHARDS = ("storage/shard-api", "api/gateway", "api/status", "commands")
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
 BUILT = ("python", "build")
 RELEASE_BINARY = 'ANABRANCH_BIN="$CARGO_TARGET_DIR/release/anabranch"'
@@ -51,7 +53,8 @@ IN_RELEASE = {Stage.RELEASE: Share(None)}
 def subject(*paths: str, crates: tuple[str, ...]) -> tuple[str, ...]:
     """What a suite is meant to test: these paths, these folders of `dataplane`, and what every suite runs on."""
     folders = [f"dataplane/{name}" for name in ("src", "server", "model/domain", *crates)]
-    return ("Cargo.lock", *HARNESS, *paths, *folders, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**")
+    build = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo")
+    return (*build, *HARNESS, *paths, *folders, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**")
 
 
 def sdk(language: str, budget_seconds: int, lane: Lane = Lane.WAITING) -> Part:
@@ -204,6 +207,8 @@ PARTS = (
                 "storage/raft",
                 "storage/shard",
                 "control/catalog",
+                "api/client",
+                *AROUND_SHARDS,
             ),
         ),
     ),
@@ -217,7 +222,7 @@ PARTS = (
         subject=subject(
             "tests/tiering",
             "docs/operate/bucket.md",
-            crates=("runtime/aws", "runtime/transfer", "storage/bucket", "storage/shard"),
+            crates=("runtime/aws", "runtime/transfer", "storage/bucket", "storage/shard", *AROUND_SHARDS),
         ),
     ),
     Part(
@@ -230,7 +235,7 @@ PARTS = (
         subject=subject(
             "tests/backup",
             "docs/operate",
-            crates=("storage/backup", "storage/bucket", "storage/shard", "control/catalog", "services"),
+            crates=("storage/backup", "storage/bucket", "storage/shard", "control/catalog", "services", *AROUND_SHARDS),
         ),
     ),
     replace(sdk("java", 260), command="tests/api/java/test.sh"),

@@ -17,6 +17,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from cluster import binaries
 from harness.cluster import Cluster
+from harness.kinesis import patiently
 from harness.server import binary
 from image import anabranch as image
 
@@ -227,7 +228,7 @@ class Installation:
             where = {"StreamName": stream, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON"}
             iterator = kinesis.get_shard_iterator(**where)["ShardIterator"]
             while iterator:
-                answer = kinesis.get_records(ShardIterator=iterator)
+                answer = patiently(kinesis.get_records, ShardIterator=iterator)
                 for record in answer["Records"]:
                     entry = (int(record["SequenceNumber"]), record["Data"].decode())
                     found.setdefault(record["PartitionKey"], []).append(entry)

@@ -61,15 +61,18 @@ def refused(code: str, message: str | None = None, *, contains: str | None = Non
         assert contains in error["Message"]
 
 
+THROTTLED = ("LimitExceededException", "ProvisionedThroughputExceededException")
+
+
 def patiently(call, *, seconds: float = 30.0, **arguments):
-    """Call again while the account's own rate limit refuses: for set-up under AWS's limits, never for what is tested."""
+    """Call again while the rate limit of the account or of a shard refuses: for set-up under AWS's limits, never for what is tested."""
     deadline = time.monotonic() + seconds
 
     def attempt() -> list:
         try:
             return [call(**arguments)]
         except ClientError as refusal:
-            if refusal.response["Error"]["Code"] != "LimitExceededException" or time.monotonic() > deadline:
+            if refusal.response["Error"]["Code"] not in THROTTLED or time.monotonic() > deadline:
                 raise
             return []
 

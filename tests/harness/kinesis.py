@@ -65,7 +65,7 @@ THROTTLED = ("LimitExceededException", "ProvisionedThroughputExceededException")
 
 
 def patiently(call, *, seconds: float = 30.0, **arguments):
-    """Call again while the rate limit of the account or of a shard refuses: for set-up under AWS's limits, never for what is tested."""
+    """Call again while a rate limit refuses: for set-up and checks under AWS's limits, never for what is tested."""
     deadline = time.monotonic() + seconds
 
     def attempt() -> list:

@@ -124,7 +124,7 @@ bench-replicated: $(if $(BINARIES),,binaries) ## Compare three replicas with one
 .PHONY: compare
 compare: binaries ## Compare the CPU time for a record with that of COMMIT, in turns on one cluster (root; ARGS="--shards 800 --keep")
 	@tools/setup/packages.sh cluster
-	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.paired $(or $(COMMIT),HEAD) $(ARGS)
+	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.paired $(COMMIT) $(ARGS)
 
 .PHONY: profile
 profile: ## Record where the gateway and the shard pods of a kept cluster spend their CPU time (root)

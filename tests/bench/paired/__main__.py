@@ -37,8 +37,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--seconds", type=positive, default=1, help="of the load in a turn (default: 1)")
     parser.add_argument("--keep", action="store_true", help="keep the cluster and both builds for the next run with --keep")
     chosen = parser.parse_args()
-    if not (chosen.commit or chosen.binaries or chosen.down):
-        parser.error("name a commit, or a folder with --binaries")
+    if not (chosen.commit or chosen.binaries):
+        chosen.commit = "HEAD"
     if chosen.rounds < ROUNDS_MIN:
         parser.error(f"--rounds must be at least {ROUNDS_MIN}")
     return chosen

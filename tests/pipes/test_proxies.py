@@ -120,6 +120,15 @@ def test_a_stream_target_uses_the_proxy_only_if_it_has_no_direct_way(server, kin
     assert {it.target for it in proxy.requests} == {f"http://127.0.0.1:{blocked}/"}
 
 
+def test_a_mirror_does_not_use_a_proxy_if_it_has_a_direct_way(site, server, start):
+    mirror = Mirror(site, server)
+    mirror.write()
+    with ForwardProxy({}) as proxy:
+        start(mirror.manifest(), HTTP_PROXY=proxy.url)
+        mirror.wait_for_copies()
+    assert proxy.requests == []
+
+
 def test_a_function_is_called_directly(kinesis, make_stream, start, start_function):
     stream = make_stream()
     put(kinesis, stream, "record")

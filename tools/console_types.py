@@ -78,6 +78,8 @@ class Translator:
         if inner := re.fullmatch(r"Vec<(.+)>", rust):
             item = self.translate(inner[1], file)
             return f"({item})[]" if "|" in item else f"{item}[]"
+        if inner := re.fullmatch(r"BTreeMap<String, (.+)>", rust):
+            return f"Record<string, {self.translate(inner[1], file)}>"
         if array := re.fullmatch(r"\[(.+); (\d+)\]", rust):
             return f"[{', '.join([self.translate(array[1], file)] * int(array[2]))}]"
         return PRIMITIVES.get(rust) or self.declare(rust, file)

@@ -68,10 +68,10 @@ Examples:
       stream: orders
       to: {webhook: {url: 'http://127.0.0.1:8080/orders'}}";
 
-/// Show what `apply` would change
+/// Show how live objects differ from their manifests
 ///
-/// Exits with 0 if nothing would change, with 1 if something would, and with 2 after an error or a skipped document.
-/// The values of Secrets are not shown.
+/// Shows what `apply` would change, and the values that `apply` would keep although the manifest has others. Exits with 0 if
+/// nothing differs, with 1 if something does, and with 2 after an error or a skipped document. The values of Secrets are not shown.
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     #[command(flatten)]
@@ -335,28 +335,37 @@ async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
         dry_run: true,
         ..ApplyManifestsInput::default()
     };
-    let mut changed = send(&args.server.connect().await?, &input).await?;
-    changed.retain(|object| {
-        matches!(
+    let mut differs = false;
+    for object in send(&args.server.connect().await?, &input).await? {
+        let name = path(object.kind, &object.name);
+        if matches!(
             object.outcome,
             ApplyOutcome::Created | ApplyOutcome::Changed
-        )
-    });
-    for object in &changed {
-        let name = path(object.kind, &object.name);
-        print_line(&format!("--- live/{name}\n+++ applied/{name}"))?;
-        if object.kind == Kind::Secret {
-            print_line("The values differ, and are not shown.")?;
-        } else {
-            let before = yaml(object.current.as_ref())?;
-            let after = yaml(object.manifest.as_ref())?;
-            print_line(&unified_diff(&before, &after))?;
+        ) {
+            differs = true;
+            print_line(&format!("--- live/{name}\n+++ applied/{name}"))?;
+            if object.kind == Kind::Secret {
+                print_line("The values differ, and are not shown.")?;
+            } else {
+                let before = yaml(object.current.as_ref())?;
+                let after = yaml(object.manifest.as_ref())?;
+                print_line(&unified_diff(&before, &after))?;
+            }
+        }
+        if let Some(kept) = object.manifest.filter(|_| !object.not_applied.is_empty()) {
+            differs = true;
+            let mut stated = kept.clone();
+            if let Some(Value::Object(spec)) = stated.get_mut("spec") {
+                spec.extend(object.not_applied);
+            }
+            print_line(&format!("--- kept/{name}\n+++ manifest/{name}"))?;
+            print_line(&unified_diff(&yaml(Some(&kept))?, &yaml(Some(&stated))?))?;
         }
     }
 
     match documents.pass_others_on(&["diff"])? {
         Outcome::Partly => Err(anyhow!("the skipped documents were not compared").into()),
-        _ if !changed.is_empty() => Ok(Outcome::Failed),
+        _ if differs => Ok(Outcome::Failed),
         of_others => Ok(of_others),
     }
 }

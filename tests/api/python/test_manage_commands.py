@@ -208,6 +208,16 @@ def test_a_dry_run_says_what_each_pipe_loses(server):
     run(server, "delete", "-f", "-", text=streams + pipes, admin=True)
 
 
+def test_diff_names_the_values_that_apply_would_keep(server):
+    stream = k.unique_name()
+    text = manifest("DataStream", stream, shards=1, retention="24h")
+    run(server, "apply", "-f", "-", text=text)
+    run(server, "streams", "update", stream, "--retention", "48h", "--shards", "2")
+    k.eventually(lambda: "shards: 2" in run(server, "streams", "get", stream).stdout, what="the reshard")
+    lines = run(server, "diff", "-f", "-", text=text, code=1).stdout.splitlines()
+    assert {"-  shards: 2", "+  shards: 1", "-  retention: 48h", "+  retention: 24h"} <= set(lines)
+
+
 def test_an_unclear_name_does_not_stand_for_another_object(server):
     stream = k.unique_name()
     kept = manifest("DataStream", stream) + manifest("StreamConsumer", "reader", stream=stream)

@@ -1,5 +1,6 @@
 //! The bodies of `ApplyManifests`, `GetManifests` and `DeleteManifests`.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -128,6 +129,9 @@ pub struct AppliedObject {
     pub current: Option<Value>,
     /// The manifest after the call, in the same form. `None` for a Secret.
     pub manifest: Option<Value>,
+    /// The fields of `spec` that keep their live values, with the other values that the manifest states.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub not_applied: BTreeMap<String, Value>,
     pub warnings: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime_api_port: Option<u16>,

@@ -246,6 +246,20 @@ impl Document {
         }
     }
 
+    /// The fields whose live values stay although the manifest has others, as the author has written them.
+    pub fn not_applied(&self, snapshot: &Snapshot) -> BTreeMap<String, Value> {
+        let (Spec::Stream(desired), Some(stream)) = (&self.spec, snapshot.stream(&self.stream))
+        else {
+            return BTreeMap::new();
+        };
+        let fields = [
+            plan::keeps_other_shards(desired, stream).then_some("shards"),
+            plan::keeps_longer_retention(desired, stream).then_some("retention"),
+        ];
+        let written = |field: &str| (field.to_owned(), self.written["spec"][field].clone());
+        fields.into_iter().flatten().map(written).collect()
+    }
+
     /// What the author should know before `changes` are applied to `snapshot`.
     pub fn warnings(
         &self,

@@ -9,6 +9,7 @@ export type AppliedObject = {
   Outcome: ApplyOutcome;
   Current: Json | null;
   Manifest: Json | null;
+  NotApplied?: Record<string, Json>;
   Warnings: string[];
   RuntimeApiPort?: number;
 };

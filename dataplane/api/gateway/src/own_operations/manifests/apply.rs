@@ -119,6 +119,7 @@ async fn plan_document<'a>(
         .map_err(validation)?;
     let mut outcome = ApplyOutcome::Unchanged;
     let mut warnings = document.warnings(&changes, &plan.snapshot, &origin);
+    let not_applied = document.not_applied(&plan.snapshot);
     if !changes.is_empty() {
         check_no_owner(origin.owner.as_deref())?;
         document.check_omissions(&changes).map_err(validation)?;
@@ -158,6 +159,7 @@ async fn plan_document<'a>(
         outcome,
         current: found.map(|it| it.manifest(services)),
         manifest,
+        not_applied,
         warnings,
         runtime_api_port: None,
     })

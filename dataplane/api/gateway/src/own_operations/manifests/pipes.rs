@@ -112,6 +112,7 @@ impl<'a> Pipes<'a> {
             outcome: applied.outcome,
             current: self.find(&name).and_then(|it| it.manifest),
             manifest: find(after, &name).and_then(|it| it.manifest),
+            not_applied: BTreeMap::new(),
             warnings: reset.into_iter().collect(),
             runtime_api_port: applied.runtime_api_port,
             name: name.name,

@@ -170,7 +170,7 @@ pub struct PipeSpec {
     pub retry: PipeRetry,
 
     /// On-failure destination: the stream or bucket for records that exceed the limits of `retry`. Without it, they are
-    /// discarded.
+    /// discarded, and `anabranch pipe replay` can deliver them while the stream has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<FailureDestination>,
 

@@ -177,7 +177,7 @@ spec:
               onFailure:
                 description: |-
                   On-failure destination: the stream or bucket for records that exceed the limits of `retry`. Without it, they are
-                  discarded.
+                  discarded, and `anabranch pipe replay` can deliver them while the stream has them.
                 properties:
                   payload:
                     description: |-

@@ -140,6 +140,19 @@ def test_letters_leave_the_list_and_the_count_unless_they_fail_again(server, end
     assert (dead(server, "orders"), pipe["DeadLetters"]["Count"], "dead-lettered" in pipe["State"]) == ({}, 0, False)
 
 
+@pytest.mark.parametrize("way", ["stream", "time"])
+def test_each_way_to_replay_ends_the_warning(server, endpoint, way):
+    name = f"back-{way}"
+    start(server, name, endpoint, "bad")
+    dead(server, name, 1)
+    failed_at = output(server, "pipe", "dead", name).split("\t")[1]
+    endpoint.rejected = set()
+    output(server, "pipe", "replay", *([f"{name}-failed"] if way == "stream" else ["--pipe", name, "--from", failed_at]))
+    eventually(lambda: endpoint.taken == ["bad"], what="the delivery")
+    eventually(lambda: status(server, name)["Level"] == "Ok", what="the end of the warning")
+    assert dead(server, name) == {}
+
+
 def test_a_damaged_letter_stays_listed_until_it_is_discarded(server, endpoint):
     start(server, "damaged", endpoint, "bad")
     dead(server, "damaged", 1)

@@ -79,7 +79,7 @@ def test_a_missing_pipeline_costs_no_document_and_an_immense_term_only_its_own(k
     opensearch.request(stream, "PUT", {"settings": {"index.default_pipeline": "missing"}, "mappings": mappings})
     put(kinesis, stream, {"n": 0}, {"n": 1}, {"n": 2, "word": "x" * 40_000}, {"n": 3})
     to = {"opensearch": {"url": opensearch.url, "index": stream}}
-    start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}})).wait_for("cannot tell yet")
+    start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}})).wait_for("pipeline with id")
     opensearch.request(f"{stream}/_settings", "PUT", {"index.default_pipeline": "_none"})
     eventually(lambda: numbers(opensearch, stream) == [0, 1, 3], seconds=60, what="the valid documents")
     (reason,) = eventually(lambda: reasons(kinesis, failed), what="the dead letter")

@@ -120,6 +120,28 @@ def test_two_mirrors_copy_no_record_back(tmp_path, is_fan_out):
         assert [it["PartitionKey"] for it in found if "ExplicitHashKey" in it] == ["a"]
 
 
+@needs_faketime
+@pytest.mark.parametrize("is_fan_out", [False, True], ids=["polling", "fan-out"])
+def test_a_lone_mirror_returns_an_archive_and_counts_the_later_copies(tmp_path, is_fan_out):
+    with sites(tmp_path) as (first, second):
+        arns = [create(site.kinesis, "orders", 1) for site in (first, second)]
+        archived = first.write("archived")
+        second.mirror(first)
+        second.run("pipe", "wait", "mirror-orders")
+        second.run("pipe", "delete", "mirror-orders")
+        first.mirror(second, **({"consumerArn": register(second.kinesis, arns[1])} if is_fan_out else {}))
+        first.run("pipe", "wait", "mirror-orders")
+        assert first.stored() == sorted(2 * list(archived))
+
+        # This mirror finds the opposite one, and so leaves out what that has returned.
+        second.mirror(first)
+        for site in (second, first):
+            site.run("pipe", "wait", "mirror-orders")
+        assert first.stored() == second.stored() == sorted(2 * list(archived))
+        for site in (second, first):
+            eventually(lambda site=site: "the mirror left out 10 records" in site.run("status", "orders"), what="the count")
+
+
 class Audit(StandIn):
     """The target that the pipes of both sites share."""
 

@@ -17,21 +17,11 @@ from harness.server import Server
 FILTER = [{"data": {"id": [{"exists": True}]}}]
 
 
-def put_with_evidence(kinesis, *records: object) -> None:
-    """A pipe discards its first records only when one of another key gets through."""
-    put(kinesis, "orders", *records)
-    put(kinesis, "orders", {"id": "good"}, key="other")
-
-
-def take_only_good(request):
-    return (200, {}, "") if b"good" in request.body else (400, {}, "no such customer")
-
-
 @pytest.mark.parametrize(("more", "fate"), [({}, "discarded"), ({"onFailure": {"stream": "failures"}}, "dead-lettered")])
 def test_rejected_records_are_a_warning(more, fate):
-    target = StandIn(take_only_good)
+    target = StandIn(lambda _: (400, {}, "no such customer"))
     with closing(target), Server() as server:
-        put_with_evidence(create(server, "orders", "failures"), "one", "two")
+        put(create(server, "orders", "failures"), "orders", "one", "two")
         spec = {"from": "TrimHorizon", "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}, **more}
         apply(server, manifests({"orders": spec}))
         state = f"running, but records were recently {fate}"
@@ -42,7 +32,7 @@ def test_rejected_records_are_a_warning(more, fate):
 
 
 def test_a_missing_dead_letter_stream_is_named_before_a_record_fails():
-    target = StandIn(take_only_good)
+    target = StandIn(lambda _: (400, {}, "no such customer"))
     with closing(target), Server() as server:
         kinesis = create(server, "orders")
         apply(server, manifests({"orders": {"to": {"webhook": {"url": target.url}}, **dead_letters_to("failures")}}))
@@ -63,33 +53,33 @@ def test_a_missing_dead_letter_stream_is_named_before_a_record_fails():
 
 @pytest.mark.parametrize("end", ["stop", "kill"])
 def test_losses_are_shown_after_a_restart(end):
-    target = StandIn(take_only_good)
+    target = StandIn(lambda _: (400, {}, "no such customer"))
     with closing(target), Server() as server:
         kinesis = create(server, "orders")
-        put_with_evidence(kinesis, "text", {"id": 1}, {"id": 2})
+        put(kinesis, "orders", "text", {"id": 1}, {"id": 2})
         spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
         apply(server, manifests({"orders": spec}))
         state = "running, but records were recently discarded"
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning")
-        last = read_all(kinesis, "orders", "shardId-000000000000", at_least=4)[-1]["SequenceNumber"]
+        last = read_all(kinesis, "orders", "shardId-000000000000", at_least=3)[-1]["SequenceNumber"]
         eventually(lambda: last in str(call(server, "ListPipeState", Prefixes=["position/"])), what="the stored position")
         getattr(server, end)()
         server.start()
-        put_with_evidence(kinesis, {"id": 3})
+        put(kinesis, "orders", {"id": 3})
         eventually(lambda: (listed(server, "orders")["Counts"] or {}).get("Discarded") == 3, seconds=60, what="both runs")
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning after the restart")
         assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
 
 
 def test_a_stored_position_covers_only_records_that_are_counted():
-    target = StandIn(take_only_good)
+    target = StandIn(lambda _: (400, {}, "no such customer"))
     with closing(target), Server() as server:
         kinesis = create(server, "orders")
         spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
         apply(server, manifests({"orders": spec}))
         eventually(lambda: listed(server, "orders")["State"] == "running", what="the start")
-        put_with_evidence(kinesis, {"other": 1}, {"id": 1})
-        last = read_all(kinesis, "orders", "shardId-000000000000", at_least=3)[-1]["SequenceNumber"]
+        put(kinesis, "orders", {"other": 1}, {"id": 1})
+        last = read_all(kinesis, "orders", "shardId-000000000000", at_least=2)[-1]["SequenceNumber"]
 
         def entries():
             return call(server, "ListPipeState", Prefixes=["position/", "totals/", "health/"])["Entries"]
@@ -98,15 +88,14 @@ def test_a_stored_position_covers_only_records_that_are_counted():
             found = entries()
             return found if any(entry.get("checkpoint") == last for entry in found.values()) else None
 
-        counts = {"Delivered": 1, "Filtered": 1, "DeadLettered": 0, "Discarded": 1}
+        counts = {"Delivered": 0, "Filtered": 1, "DeadLettered": 0, "Discarded": 1}
         stored = eventually(with_position, what="the stored position")
         assert stored["totals/orders/0"]["records"] == counts
         server.kill()
         server.start()
         state = "running, but records were recently discarded"
         eventually(lambda: listed(server, "orders")["State"] == state, seconds=60, what="the warning")
-        # A report from before the kill can have the warning, but not yet the last delivery.
-        eventually(lambda: entries()["health/orders"]["counts"] == counts, seconds=60, what="the counts in the report")
+        assert entries()["health/orders"]["counts"] == counts
 
 
 def test_a_replay_counts_what_the_filter_cannot_read():

@@ -36,7 +36,8 @@ class Exceptions:
         return marks + [(test, pytest.mark.skip(reason=f"racy: {reason}")) for test, reason in self.racy.items()]
 
 
-NO_DISCARD = "a pipe with a retry limit and no onFailure waits at a rejected record until another one gets through"
+WAITS_FOR_EVIDENCE = "a rejected record waited until another one got through, where 0.4 and Lambda discard it"
+TESTS_ITS_TARGET = "the pipe sent later or delivered records to test its target, which broke their order or repeated them"
 POSTDATED = {
     "pipes/test_mirror.py::test_each_record_arrives_once_and_in_order_through_reshards_on_both_sides[kinesalite]": (
         "it takes the time of a response for that of the arrival, which kinesalite puts up to a second later in a new shard"
@@ -45,7 +46,15 @@ POSTDATED = {
 
 #: By commit, the newest first.
 RELEASES = {
-    "5cd5513": Exceptions(racy=POSTDATED),
+    "5cd5513": Exceptions(
+        corrected={
+            "pipes/test_blame.py::test_a_row_is_at_fault_whatever_the_code_of_its_error": TESTS_ITS_TARGET,
+            "pipes/test_blame.py::test_a_repeated_request_is_the_evidence_if_all_records_have_one_key": TESTS_ITS_TARGET,
+            "pipes/test_blame.py::test_a_constraint_against_every_row_discards_none": WAITS_FOR_EVIDENCE,
+            "pipes/test_blame.py::test_a_deletion_is_no_evidence_about_an_upsert": WAITS_FOR_EVIDENCE,
+        },
+        racy=POSTDATED,
+    ),
     "f92d422": Exceptions(
         corrected={
             "api/python/test_put_resource_policy.py::test_a_text_that_is_no_json_is_refused_in_awss_words": (
@@ -63,11 +72,6 @@ RELEASES = {
             "pipes/test_channel_api.py::test_channels_are_listed_in_pages_and_by_stream": (
                 "a damaged token was an InvalidArgumentException, where AWS has a ValidationException"
             ),
-        },
-        broken={
-            "pipes/test_warnings.py::test_rejected_records_are_a_warning[more0-discarded]": NO_DISCARD,
-            "pipes/test_warnings.py::test_losses_are_shown_after_a_restart": NO_DISCARD,
-            "pipes/test_warnings.py::test_a_stored_position_covers_only_records_that_are_counted": NO_DISCARD,
         },
         racy={
             **POSTDATED,

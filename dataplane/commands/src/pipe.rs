@@ -109,7 +109,7 @@ enum PipeCommand {
     /// Dry run: show what a pipe would do with the first records
     ///
     /// Prints each document with its verdict. Checks that the pipe's streams, buckets and tables exist, and that the server of an
-    /// HTTP endpoint responds. A function is called only if it transforms records. Nothing is written, so success does not prove
+    /// HTTP endpoint responds. A function is called only if it transforms records. No record is written, so success does not prove
     /// that the target accepts the records.
     Try(TryArgs),
     /// Pause a pipe. It keeps its position
@@ -118,13 +118,13 @@ enum PipeCommand {
     Resume(ControlArgs),
     /// Skip the record that blocks a pipe
     ///
-    /// The record goes to the destination in `onFailure`. Without one, it is discarded.
+    /// The record goes to the destination in `onFailure`. Without one, it is discarded, and `pipe replay` can still deliver it.
     Skip(ControlArgs),
     /// Reset a pipe to another position
     Move(MoveArgs),
     /// Wait until a pipe has processed all records that its source has now
     ///
-    /// The exit code is 3 if the pipe has discarded records, has dead letters, or may have lost records.
+    /// The exit code is 3 if dead letters or discarded records wait for a replay, or if the pipe may have lost records.
     Wait(wait::WaitArgs),
     Dead(dead_letters::DeadArgs),
     /// Replay dead letters, so that the pipe delivers them again

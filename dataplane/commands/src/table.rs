@@ -27,12 +27,18 @@ pub(crate) fn level_prefix(level: Level) -> &'static str {
     }
 }
 
-/// Adds the lag of a mirror to its `state`. Other pipes have their lag among the consumers.
+/// Adds the lag of a mirror, or an open batch window, to the `state` of a pipe. Other pipes have their lag among the consumers.
 pub(crate) fn state_with_lag(pipe: &Pipe, state: &str) -> String {
     match pipe.mirror.as_ref().map(|mirror| mirror.lag_seconds) {
         Some(Some(seconds)) => format!("{state} ({} s behind)", group_digits(seconds)),
         Some(None) => format!("{state} (lag unknown)"),
-        None => state.to_owned(),
+        None => match pipe.batch_due_in_seconds {
+            Some(seconds) => format!(
+                "{state} (its batch window ends in {} s)",
+                group_digits(seconds)
+            ),
+            None => state.to_owned(),
+        },
     }
 }
 

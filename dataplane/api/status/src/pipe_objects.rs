@@ -24,6 +24,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             phase: None,
             error: None,
             error_since: None,
+            batch_due_in_seconds: None,
             is_paused: false,
             is_standby: false,
             has_lost_worker: false,

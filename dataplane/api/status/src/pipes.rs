@@ -11,14 +11,15 @@ use anabranch_pipe_api::dead_letters::Handled;
 use anabranch_pipe_api::failover::{CarriedPositions, PositionKind, Role, SOURCE_CONSUMERS};
 use anabranch_pipe_api::pipe_state::{
     HEALTH, LEASES, PAUSED, PipeCounts, PipeEntries, PipeLease, PipePhase, StateSentence,
-    StoredDeadLetters, StoredPipeHealth, TOTALS, WORKERS, single_line,
+    StoredPipeHealth, TOTALS, WORKERS, single_line,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use self::earlier_releases::{phase_of, records_per_second};
 use crate::overview::shape;
 use crate::shapes::{
-    Consumer, ConsumerKind, DeadLetterSummary, Level, Mirror, Pipe, SourceConsumer, SourcePositions,
+    Consumer, ConsumerKind, DeadLetterSummary, Lag, Level, Mirror, Pipe, SourceConsumer,
+    SourcePositions,
 };
 
 /// A worker without a heartbeat for this time has crashed. Workers write one every 3 s, by their own clocks.
@@ -27,6 +28,8 @@ const LOST_AFTER: Duration = Duration::from_secs(20);
 const LATE_AFTER: Duration = Duration::from_secs(5);
 /// How long a possible loss of a mirror is a problem of its target.
 const LOSS_SHOWN_FOR: Duration = Duration::from_mins(15);
+/// The shortest batch window that a status names.
+const WINDOW_SHOWN_MIN: Duration = Duration::from_secs(5);
 /// The state of a pipe whose lease no running worker has.
 const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 /// The state of a pipe that the other site runs.
@@ -54,19 +57,33 @@ fn rejections(health: &StoredPipeHealth) -> Option<String> {
 
 /// Counts the dead letters that are not `handled`, and that have not expired by `now`. `handled` is `None` if it is unreadable.
 fn dead_letters(
-    stored: &StoredDeadLetters,
-    handled: Option<Handled>,
+    health: &StoredPipeHealth,
+    handled: Option<&Handled>,
     retention: impl Fn(&str) -> Option<Duration>,
     now: Timestamp,
-) -> DeadLetterSummary {
-    let waiting = handled.map(|handled| WaitingLetters::of(stored, handled, retention, now));
-    DeadLetterSummary {
+) -> Option<DeadLetterSummary> {
+    let stored = health.dead_letters.as_ref();
+    let discards = health.discards.as_ref();
+    let needs_overwrite = stored.map(|it| it.needs_overwrite);
+    let waiting = handled.and_then(|handled| WaitingLetters::of(health, handled, retention, now));
+    Some(DeadLetterSummary {
         count: waiting.map(|it| it.count),
         expires_in_seconds: waiting.and_then(|it| it.expires_in).map(|it| it.as_secs()),
-        stream: stored.stream.clone(),
-        bucket: stored.bucket.clone(),
-        needs_overwrite: stored.needs_overwrite,
-    }
+        stream: stored.and_then(|it| it.stream.clone()),
+        bucket: stored.and_then(|it| it.bucket.clone()),
+        needs_overwrite: needs_overwrite.or(discards.map(|it| it.needs_overwrite))?,
+        discarded: waiting.map_or(0, |it| it.discarded),
+        ever_discarded: discards.map_or(0, |it| it.remembered),
+    })
+}
+
+/// The time until the batch with the oldest record of a running pipe is sent, if users would notice that wait.
+fn batch_due_in_seconds(health: &StoredPipeHealth, lag: Option<Lag>) -> Option<u64> {
+    let window = health.batch_window_seconds;
+    let is_noticed =
+        health.phase == Some(PipePhase::Running) && window >= WINDOW_SHOWN_MIN.as_secs();
+    let lag = lag.filter(|lag| is_noticed && lag.records > 0)?;
+    window.checked_sub(lag.seconds)
 }
 
 /// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/`, `pipe-role/`,
@@ -106,7 +123,9 @@ pub fn pipes(
         // A manifest with `paused` leaves no other trace.
         let is_paused =
             entries.contains_key(&format!("{PAUSED}{name}")) || phase == Some(PipePhase::Paused);
-        let lag = lag_of(name, &health.stream, lags);
+        let lag = lag_of(name, &health.stream, lags)
+            .and_then(ConsumerLag::total)
+            .map(shape);
         let Verdict {
             mut level,
             mut state,
@@ -127,8 +146,7 @@ pub fn pipes(
             state = format!("{state}, but {error}");
         }
         let has_marks = handled.as_ref().is_ok_and(Handled::has_marks);
-        let stored = health.dead_letters.as_ref();
-        let dead_letters = stored.map(|stored| dead_letters(stored, handled.ok(), &retention, now));
+        let dead_letters = dead_letters(&health, handled.as_ref().ok(), &retention, now);
         let rejections = match dead_letters.as_ref().and_then(|letters| letters.count) {
             _ if level > Level::Ok => None,
             Some(0) if has_marks => None,
@@ -145,6 +163,7 @@ pub fn pipes(
                 .map(|lag| mirror_shape(lag, &health, entries, now)),
             phase,
             error: silence.and_then(|_| error_of(&health)),
+            batch_due_in_seconds: silence.and_then(|_| batch_due_in_seconds(&health, lag)),
             error_since: silence.and(health.since),
             pipe_name: name.to_owned(),
             stream_name: health.stream,
@@ -154,7 +173,7 @@ pub fn pipes(
             is_standby,
             has_lost_worker: lease.is_ok() && silence.is_none(),
             state: single_line(&state),
-            lag: lag.and_then(ConsumerLag::total).map(shape),
+            lag,
             records_per_second: rate.as_deref().and_then(|text| {
                 health
                     .records_per_second
@@ -187,14 +206,17 @@ fn lag_of<'a>(pipe: &str, stream: &str, lags: &'a [ConsumerLag]) -> Option<&'a C
 fn uncounted_rejections(pipe: &str, reported: Option<PipeCounts>, entries: &PipeEntries) -> u64 {
     let rejected = |counts: PipeCounts| counts.dead_lettered.saturating_add(counts.discarded);
     let prefix = format!("{TOTALS}{pipe}/");
-    let stored = entries
-        .range(prefix.clone()..)
-        .take_while(|(key, _)| key.starts_with(&prefix))
-        // A replay stores a second copy of its share's counts.
-        .filter(|(key, _)| key[prefix.len()..].parse::<usize>().is_ok())
-        .filter_map(|(key, totals)| decode(key, &totals["records"]).ok())
-        .map(rejected)
-        .fold(0, u64::saturating_add);
+    let totals = entries.range(prefix.clone()..);
+    let mut by_share = HashMap::<&str, u64>::new();
+    for (key, totals) in totals.take_while(|(key, _)| key.starts_with(&prefix)) {
+        // A replay stores a second copy of its share's counts, which can be the newer one.
+        let share = key[prefix.len()..].split('/').next().unwrap_or_default();
+        let count = by_share.entry(share).or_default();
+        *count = decode(key, &totals["records"])
+            .map_or(0, rejected)
+            .max(*count);
+    }
+    let stored = by_share.into_values().fold(0, u64::saturating_add);
     reported.map_or(0, |counts| stored.saturating_sub(rejected(counts)))
 }
 
@@ -450,6 +472,17 @@ mod tests {
             problem.text,
             "The oldest dead letter of pipe a expires in 5 s."
         );
+    }
+
+    #[test]
+    fn discarded_records_count_until_the_last_one_expires() {
+        for (last_expiry, count) in [(i64::MAX, 7), (-1, 0)] {
+            let discards =
+                json!({ "counts": { "5": 7 }, "firstExpiry": -1, "lastExpiry": last_expiry });
+            let pipe = listed(json!({ "isReady": true, "state": "running", "discards": discards }));
+            assert_eq!(pipe.level == Level::Warning, count > 0);
+            assert_eq!(pipe.dead_letters.and_then(|it| it.count), Some(count));
+        }
     }
 
     #[test]

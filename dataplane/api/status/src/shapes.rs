@@ -330,6 +330,9 @@ pub struct Pipe {
     #[serde(default)]
     pub has_lost_worker: bool,
     pub lag: Option<Lag>,
+    /// Set while the oldest record waits for the end of `batch.window`: the time until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch_due_in_seconds: Option<u64>,
     /// Such as `1200/s`.
     pub rate: Option<String>,
     /// The number in `rate`: records per second, rounded down to two digits.
@@ -446,7 +449,7 @@ pub struct SourceConsumer {
     pub start: i64,
 }
 
-/// The dead letters of a pipe. They are either in a stream or in a bucket.
+/// The dead letters of a pipe. They are in a stream or in a bucket, or they are discarded records in the stream of the pipe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeadLetterSummary {
@@ -460,6 +463,12 @@ pub struct DeadLetterSummary {
     pub bucket: Option<String>,
     /// Whether a replay can replace newer rows or documents.
     pub needs_overwrite: bool,
+    /// How many of `count` are discarded records.
+    #[serde(default)]
+    pub discarded: u64,
+    /// How many discarded records have ever been among them. Release 0.5 has discarded the others of the pipe's counts.
+    #[serde(default)]
+    pub ever_discarded: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

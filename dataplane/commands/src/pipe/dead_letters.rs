@@ -30,7 +30,8 @@ const LINE_BYTES_MAX: u64 = 8 << 20;
 
 /// Print dead letters: ID, time, record and error, with tabs between them
 ///
-/// Leaves out those that are replayed or discarded. A dead letter with several records has a line for each.
+/// For a pipe without `onFailure`, prints the rejected records that its stream still has. Leaves out those that you have replayed or
+/// discarded. A dead letter with several records has a line for each.
 #[derive(Debug, Args)]
 pub(super) struct DeadArgs {
     /// Name of the pipe

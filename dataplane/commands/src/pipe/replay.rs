@@ -1,12 +1,14 @@
 //! `anabranch pipe replay`: sends dead letters again, either to the target of their pipe or into their source streams.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
-use anabranch_client::command::{Failure, Outcome, group_digits, print_line};
-use anabranch_client::{Position, rfc3339};
+use anabranch_client::command::{Failure, Outcome, group_digits, print_line, print_message};
+use anabranch_client::{Kinesis, Operation, Position, rfc3339};
 use anabranch_pipe_api::dead_letters::{HandleDeadLettersInput, is_id_of};
 use anabranch_pipes::{FinishedReplay, PipeState, replay, replay_to_pipe, start_of_replay};
+use anabranch_status::shapes::Pipe;
 use anabranch_wire::Timestamp;
 
 use super::{ReplayArgs, dead_letters, manifest_position};
@@ -126,9 +128,41 @@ async fn replay_into_streams(args: ReplayArgs) -> Result<Outcome, Failure> {
     let _ = print_line(&format!(
         "{records} records are in their streams again; next time, use --from {next}"
     ));
+    mark_as_handled(&kinesis, &stream, replayed.ids).await;
     if replayed.incomplete > 0 {
         print_incomplete(replayed.incomplete as u64);
         return Ok(Outcome::Partly);
     }
     Ok(Outcome::Done)
+}
+
+/// Takes replayed dead letters off the lists of the pipes that write to the stream `failures`. The records are back in their streams,
+/// so a failure is only a warning.
+async fn mark_as_handled(
+    kinesis: &Kinesis,
+    failures: &str,
+    mut ids: BTreeMap<String, Vec<String>>,
+) {
+    let pipes = status_of_pipes(kinesis).await.unwrap_or_default();
+    let writes_there = |pipe: &Pipe| {
+        pipe.parts_in_stream(failures)
+            .any(|part| part == "dead letters")
+    };
+    for pipe in pipes.into_iter().filter(writes_there) {
+        let Some(ids) = ids.remove(&pipe.pipe_name) else {
+            continue;
+        };
+        let input = HandleDeadLettersInput {
+            pipe_name: pipe.pipe_name,
+            ids,
+            ..HandleDeadLettersInput::default()
+        };
+        let marking = kinesis.call_without_output(Operation::DISCARD_DEAD_LETTERS, &input);
+        if let Err(error) = marking.await {
+            let name = &input.pipe_name;
+            print_message(&format!(
+                "warning: the dead letters of {name} stay listed: {error} If `anabranch pipe dead {name}` shows no others, discard all."
+            ));
+        }
+    }
 }

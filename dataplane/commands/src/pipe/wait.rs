@@ -105,11 +105,12 @@ async fn wait_for(
         let mut pipes = status_of_pipes(kinesis).await?.into_iter();
         // A gateway may know a new pipe, and that it is a mirror, only from the report of a worker.
         let pipe = pipes.find(|pipe| pipe.pipe_name == name);
-        let is_problem = pipe.as_ref().is_none_or(|pipe| {
+        let explains_wait = pipe.as_ref().is_none_or(|pipe| {
             (expected == Expected::Mirror && pipe.mirror.is_none())
                 || pipe.level == Level::Error
                 || pipe.has_lost_worker
                 || pipe.is_paused
+                || pipe.batch_due_in_seconds.is_some()
         });
         // Only a pipe that reads a stream of this server has a lag in records.
         let lag = pipe
@@ -133,11 +134,10 @@ async fn wait_for(
             Some(pipe) if expected == Expected::Mirror && pipe.mirror.is_none() => {
                 format!("no worker has reported it as a mirror: {}", pipe.state)
             }
-            Some(Pipe {
-                state,
-                lag: Some(lag),
-                ..
-            }) => format!("{state} ({} behind)", counted(lag.records, "record")),
+            Some(pipe @ Pipe { lag: Some(lag), .. }) => {
+                let state = format!("{} ({} behind)", pipe.state, counted(lag.records, "record"));
+                state_with_lag(&pipe, &state)
+            }
             Some(pipe) => state_with_lag(&pipe, &pipe.state),
             None => format!(
                 "no pipe {name} is listed yet, or the key lacks kinesis:ListStreamConsumers for its stream"
@@ -146,7 +146,7 @@ async fn wait_for(
         if waited >= wait {
             return Err(anyhow!("{name} has not caught up: {state}").into());
         }
-        if is_problem && !has_warned {
+        if explains_wait && !has_warned {
             print_message(&format!("{name}: {state}"));
             has_warned = true;
         }
@@ -170,8 +170,10 @@ pub(crate) fn rejected_records(pipe: &Pipe) -> Option<String> {
     let counts = pipe.counts?;
     let letters = pipe.dead_letters.as_ref();
     let waiting = letters.and_then(|letters| letters.count);
-    let count =
-        counts.discarded + pipe.uncounted_rejections + waiting.unwrap_or(counts.dead_lettered);
+    let forgotten = counts
+        .discarded
+        .saturating_sub(letters.map_or(0, |it| it.ever_discarded));
+    let count = forgotten + pipe.uncounted_rejections + waiting.unwrap_or(counts.dead_lettered);
     let records = counted(count, "record");
     (count > 0).then(|| {
         format!(

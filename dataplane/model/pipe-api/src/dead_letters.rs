@@ -1,7 +1,8 @@
 //! `ListDeadLetters`, `ReplayDeadLetters`, `DescribeReplay` and `DiscardDeadLetters`: how users read and handle the dead letters of a
 //! pipe. Operations of Anabranch. All times are in milliseconds since 1970.
 //!
-//! A dead letter stays in its stream or bucket. The entry [`Handled`] of the pipe says which ones are replayed or discarded.
+//! A dead letter stays in its stream or bucket. A record that the pipe has discarded counts as a dead letter while the stream of the
+//! pipe has it. The entry [`Handled`] of the pipe says which ones are replayed or discarded.
 
 mod handled;
 mod order;
@@ -10,11 +11,13 @@ mod page;
 use serde::{Deserialize, Serialize};
 
 pub use self::handled::{
-    HANDLED, HANDLED_BEFORE, Handled, IDS_MAX, LetterCounts, Recount, SKIPPED_MAX, id_from_parts,
-    is_id_of, letter_id,
+    HANDLED, HANDLED_BEFORE, Handled, IDS_MAX, LetterCounts, Recount, SKIPPED_MAX, discard_id,
+    id_from_parts, is_discard_id, is_id_of, letter_id, time_of,
 };
 pub use self::order::{ReplayOrder, ReplayResult, Selection, TooManySkipped};
-pub use self::page::{DeadLetter, DeadRecord, LetterPage, PageAnswer, PageBuilder, PageQuery};
+pub use self::page::{
+    DISCARDS_TOKEN, DeadLetter, DeadRecord, LetterPage, PageAnswer, PageBuilder, PageQuery,
+};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]

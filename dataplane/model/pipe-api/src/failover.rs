@@ -95,6 +95,9 @@ pub struct PositionReport {
     pub time: i64,
     /// `None` unless a mirror copies the caller's target into this stream.
     pub way_back: Option<WayBack>,
+    /// A recent time after which such a mirror would have to be created. `None` if one may exist, and from release 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub without_way_back_at: Option<i64>,
     pub consumers: Vec<ConsumerPosition>,
 }
 

@@ -40,6 +40,21 @@ pub struct FailedRecord {
 }
 
 impl FailedRecord {
+    pub fn new(
+        partition_key: &str,
+        sequence_number: &str,
+        arrival_millis: i64,
+        data: Blob,
+    ) -> Self {
+        let arrival = Duration::from_millis(u64::try_from(arrival_millis).unwrap_or(0));
+        Self {
+            partition_key: partition_key.to_owned(),
+            sequence_number: sequence_number.to_owned(),
+            approximate_arrival_timestamp: arrival.as_secs_f64(),
+            data,
+        }
+    }
+
     /// Milliseconds since 1970.
     pub fn arrival_millis(&self) -> i64 {
         let seconds = self.approximate_arrival_timestamp;

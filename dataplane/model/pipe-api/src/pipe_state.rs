@@ -54,9 +54,11 @@ pub const COLUMNS: &str = "columns/";
 pub const REPLAYS: &str = "replay/";
 /// `replayed/PIPE/ID/…`: the order, the positions, the plan and the counts of a replay.
 pub const REPLAYED: &str = "replayed/";
+/// `discarded/PIPE/…`: a range of records that the pipe has discarded, with their error.
+pub const DISCARDED: &str = "discarded/";
 /// `identity/PIPE`: the UID of the object that the other entries of the pipe belong to.
 pub const IDENTITIES: &str = "identity/";
-/// `letter-query/PIPE`: a gateway's [query](crate::dead_letters::PageQuery) for dead letters in a bucket.
+/// `letter-query/PIPE`: a gateway's [query](crate::dead_letters::PageQuery) for dead letters that only a worker can read.
 pub const LETTER_QUERIES: &str = "letter-query/";
 /// `letter-page/PIPE`: the worker's [answer](crate::dead_letters::PageAnswer), until the gateway has read it.
 pub const LETTER_PAGES: &str = "letter-page/";
@@ -187,6 +189,9 @@ pub struct StoredPipeHealth {
     /// `None` if the pipe keeps no dead letters with their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<StoredDeadLetters>,
+    /// `None` if the pipe has `onFailure` and has discarded nothing. Releases before 0.6 store none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discards: Option<StoredDiscards>,
     /// The field `standby` of the manifest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_standby: bool,
@@ -248,6 +253,9 @@ pub struct MirrorProgress {
     /// An import must not rely on the copies of records that arrived at the source before this time. They are no longer checked, or
     /// a wrong clock has dated them more than [`Self::IMPORT_MARGIN_MILLIS`] before their originals.
     pub importable_since: Option<i64>,
+    /// The mirror returns the copies from its target that have arrived at the source before this time. It leaves out all others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub returns_copies_until: Option<i64>,
 }
 
 impl MirrorProgress {
@@ -284,6 +292,21 @@ pub struct StoredDeadLetters {
     /// `written` lacks the dead letters before this time: those of release 0.3, and those in an earlier destination. 0 after
     /// a recount.
     pub counted_since: i64,
+}
+
+/// The discarded records that the stream of a pipe still has. Times are milliseconds since 1970.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct StoredDiscards {
+    /// By the times in their IDs.
+    pub counts: LetterCounts,
+    /// When the first of them expires, and when the last one does.
+    pub first_expiry: Option<i64>,
+    pub last_expiry: Option<i64>,
+    /// How many of [`PipeCounts::discarded`] the pipe has ever remembered.
+    pub remembered: u64,
+    /// Whether a replay can replace newer rows or documents.
+    pub needs_overwrite: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

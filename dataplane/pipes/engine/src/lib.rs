@@ -16,7 +16,7 @@
 //! | `pipe` | One run of a pipe |
 //! | `flow` | The path of a record |
 //! | `progress` | What a pipe stores |
-//! | `failed` | Dead letters and their replay |
+//! | `failed` | Dead letters, discarded records and their replay |
 //! | `mirror` | Pipes that read a stream elsewhere |
 //! | [`local`] | Pipes in a process without Kubernetes |
 //! | `memory` | The limit of the process, and the budgets of pipes |
@@ -25,8 +25,8 @@
 //! The decisions are pure: `assignment`, `spread`, `shard_order`, `batcher`, `retry` and `ledger`. Everything outside is
 //! behind the traits `Services` and `StateStore`, so that `simulation` can run the rest unchanged.
 //!
-//! **Invariants:** a position is stored only after the target has all records up to it, or they are dead-lettered. A record is
-//! dead-lettered or discarded only if the manifest says so. A pipe reads the stream through the public API, as any consumer.
+//! **Invariants:** a position is stored only after the target has all records up to it, or they are dead-lettered or
+//! remembered as discarded. That happens only if the manifest or a user says so. A pipe reads the stream through the public API, as any consumer.
 
 mod failed;
 mod flow;

@@ -10,6 +10,7 @@ mod pace;
 pub(crate) mod positions;
 pub(crate) mod quota;
 pub(crate) mod resent;
+pub(crate) mod returned_copies;
 pub(crate) mod settings;
 pub(crate) mod source_reader;
 pub(crate) mod standby_gate;

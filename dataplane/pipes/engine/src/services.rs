@@ -47,6 +47,16 @@ pub(crate) struct Outputs {
 
 pub(crate) type ShardEvents = BoxStream<'static, Result<ShardEvent, CallError>>;
 
+/// What a shard is read for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reading {
+    Live,
+    /// Like `Live`, but a mirror also gets the copies that have come from its target.
+    WithCopies,
+    /// For discarded records, with those copies. The live reader of the shard continues meanwhile.
+    Again,
+}
+
 /// Each call to the server has a deadline, and so has the silence between two events.
 #[async_trait]
 pub(crate) trait Services: Debug + Send + Sync {
@@ -92,7 +102,7 @@ pub(crate) trait Services: Debug + Send + Sync {
 
     async fn start_in(&self, start: &StreamStart, shard: &str) -> Result<Position, CallError>;
 
-    fn read(&self, source: &Source, stream: &str, shard: &str, from: Position) -> ShardEvents;
+    fn read(&self, source: &Source, shard: &str, from: Position, reading: Reading) -> ShardEvents;
 
     /// Whether the server confirms that `shard` has no record from `position` on.
     async fn is_caught_up(
@@ -310,18 +320,32 @@ impl Services for RealServices {
         start.in_shard(&self.kinesis, shard).await
     }
 
-    fn read(&self, source: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
+    fn read(&self, source: &Source, shard: &str, from: Position, reading: Reading) -> ShardEvents {
+        // A second subscription of a consumer would end the first one.
+        let is_second = reading == Reading::Again;
         if let Some(remote) = &self.remote {
             let servers = source_reader::Servers {
                 source: Arc::clone(&self.kinesis),
                 source_clock: Arc::clone(self.control()),
                 own: Arc::clone(&self.environment.kinesis),
-                origins: Arc::clone(&remote.origins),
+                origins: match reading {
+                    Reading::Live => Arc::clone(&remote.origins),
+                    Reading::WithCopies | Reading::Again => {
+                        Arc::new(remote.origins.without_target())
+                    }
+                },
             };
-            return source_reader::read(servers, &remote.source, shard, from);
+            let mut settings = remote.source.clone();
+            settings.consumer_arn.take_if(|_| is_second);
+            return source_reader::read(servers, &settings, shard, from);
         }
+        let name = if is_second {
+            format!("{:.100}.{:08x}", source.pipe, fastrand::u32(..))
+        } else {
+            source.pipe.clone()
+        };
         // The creation time 0 stands for a pipe, which needs no registration.
-        let consumer = format!("{}/consumer/{}:0", source.stream_arn, source.pipe);
+        let consumer = format!("{}/consumer/{name}:0", source.stream_arn);
         let reader = ShardSubscriber::new(Arc::clone(&self.kinesis), &consumer, shard, from);
         let events = unfold(reader, |mut reader| async move {
             let event = reader.next().await;

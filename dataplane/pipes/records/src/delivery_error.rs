@@ -1,4 +1,4 @@
-//! Why a target did not take records. The type says what the target claims, and the engine looks for evidence.
+//! Why a target did not take records. The type alone decides what the engine does.
 
 use crate::mapping::MappingError;
 
@@ -18,11 +18,13 @@ pub enum DeliveryError {
     /// that record.
     #[error("{reason}")]
     Held { confirmed: usize, reason: String },
-    /// The target has seen the records, and its error can be about one of them or about itself. It has confirmed the first
-    /// `confirmed` records. Unless other records get through, the error counts as `otherwise`.
+    /// An error of unknown cause: it can be about a record or about the target. The batch waits as after `otherwise`. The target has
+    /// confirmed the first `confirmed` records.
     #[error("{otherwise}")]
     Unexplained {
         confirmed: usize,
+        /// Whether the failed request had only the next record.
+        is_located: bool,
         otherwise: Box<Self>,
     },
     /// A setting is wrong. The batch waits, and the text says what to change.
@@ -71,6 +73,7 @@ impl DeliveryError {
     pub fn unexplained(self) -> Self {
         Self::Unexplained {
             confirmed: 0,
+            is_located: false,
             otherwise: Box::new(self),
         }
     }

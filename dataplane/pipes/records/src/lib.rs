@@ -25,8 +25,8 @@ pub use anabranch_json::{self as json, Filter, FilterVerdict};
 pub use batch::{Batch, Origin, PlannedFiles, RunKind, Source};
 pub use decode::Decoder;
 pub use delivery_error::{DeliveryError, RejectedRecord, Rejection, shorten};
-pub use record::{Checkpoint, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord, is_blank};
-pub use record_error::{ChangeError, RecordError, ValueProblem};
-pub use target::{
-    Capabilities, CommitGate, Confirmation, DELETIONS, Target, Transform, Transformed, Unit,
+pub use record::{
+    Checkpoint, Ends, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord, is_blank,
 };
+pub use record_error::{ChangeError, RecordError, ValueProblem};
+pub use target::{Capabilities, CommitGate, Confirmation, Target, Transform, Transformed, Unit};

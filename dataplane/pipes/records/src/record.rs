@@ -8,6 +8,7 @@ mod parsed;
 use std::any::Any;
 use std::cmp::Ordering;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -32,6 +33,12 @@ pub struct UserRecord {
     pub kept_before: u32,
     /// Whether no more user records of this record follow.
     pub is_last: bool,
+    /// The largest unit that ends here. Unlike `is_last`, it does not change when later user records are finished.
+    pub ends: Ends,
+    /// Counts the parts that the reader of the shard has passed on. Two parts are neighbours if their serials are.
+    pub serial: u64,
+    /// The pieces of this part to deliver, if the pipe has discarded only some. The list is empty for the whole part.
+    pub wanted_pieces: Vec<RangeInclusive<u32>>,
     pub approximate_arrival_timestamp: Option<Timestamp>,
     /// A member of an aggregate has its own.
     pub partition_key: Option<Text>,
@@ -48,6 +55,15 @@ pub struct UserRecord {
     pub prepared: Option<Prepared>,
     /// The structure of `data`, once it has been read as JSON. Reset this field when you change `data`.
     pub parsed: Parsed,
+}
+
+/// What ends with a user record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Ends {
+    Piece,
+    #[default]
+    Part,
+    Record,
 }
 
 /// A target's own form of a record.
@@ -68,6 +84,9 @@ impl UserRecord {
             piece: 0,
             kept_before: 0,
             is_last: true,
+            ends: Ends::Record,
+            serial: 0,
+            wanted_pieces: Vec::new(),
             approximate_arrival_timestamp: record.approximate_arrival_timestamp,
             partition_key: record.partition_key,
             hash_key: None,

@@ -15,9 +15,6 @@ use crate::mapping::UnmappedSummary;
 use crate::record::{Checkpoint, UserRecord};
 use crate::record_error::RecordError;
 
-/// The [`Target::destination`] of deletions, which can succeed where nothing can be written.
-pub const DELETIONS: &str = "_delete";
-
 /// The limits and the guarantees of a target. The `batch` of the manifest can only lower the limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {
@@ -30,8 +27,6 @@ pub struct Capabilities {
     pub timeout: Duration,
     /// Whether the target uses [`UserRecord::kept_before`]. After a crash, a transformation then gets all parts of a record again.
     pub counts_kept_parts: bool,
-    /// Whether the target implements [`Target::dry_run`].
-    pub has_dry_run: bool,
 }
 
 impl Capabilities {
@@ -43,7 +38,6 @@ impl Capabilities {
         bytes_max: usize::MAX,
         timeout: Duration::from_mins(5),
         counts_kept_parts: false,
-        has_dry_run: false,
     };
 }
 
@@ -78,9 +72,9 @@ pub type CommitGate = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub trait Target: Debug + Send + Sync {
     fn capabilities(&self) -> Capabilities;
 
-    /// Creates what the target needs. The owner of a pipe calls this before its first batch, but not in a dry run. If the pipe
+    /// Creates or finds what the target needs. The owner of a pipe calls this before its first batch, but not in a dry run. If the pipe
     /// `has_started` before, what the target creates for a channel must exist already.
-    async fn prepare(&self, _has_started: bool) -> Result<(), DeliveryError> {
+    async fn prepare(&self, _source: &Source, _has_started: bool) -> Result<(), DeliveryError> {
         Ok(())
     }
 
@@ -109,30 +103,14 @@ pub trait Target: Debug + Send + Sync {
         self.send(batch).await
     }
 
-    /// Lets the target judge a batch as in [`Self::send`], and undoes the effect.
-    async fn dry_run(&self, _batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        Err(DeliveryError::Target(
-            "the target has no dry run".to_owned(),
-        ))
-    }
-
-    /// The part of the target that a checked record goes to, if the parts can fail separately, as dated indexes do.
-    fn destination<'a>(&self, _record: &'a UserRecord) -> &'a str {
-        ""
-    }
-
-    /// The key within which checked records must arrive in their order. `None` if any order will do.
-    fn order_key<'a>(&self, record: &'a UserRecord) -> Option<&'a str> {
-        Some(record.partition_key.as_deref().unwrap_or_default())
-    }
-
     /// Fails if the target cannot be reached or is missing, where opening it has not shown that. Only a dry run calls this, so it
     /// has no effect. Returns a warning about what could not be checked.
     async fn probe(&self, _source: &Source) -> Result<Option<String>, DeliveryError> {
         Ok(None)
     }
 
-    /// Says what would happen to checked records, as in `insert it into clicks`, without an effect.
+    /// Says what would happen to checked records, as in `insert it into clicks`, without an effect. If the batch is
+    /// [`crate::Origin::Resumed`], the pipe has passed its records, and a duplicate key is [`DeliveryError::Superseded`].
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError>;
 
     /// The fields of delivered records that had no column so far.

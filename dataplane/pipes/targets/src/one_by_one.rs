@@ -39,6 +39,7 @@ pub(super) fn after(confirmed: usize, error: DeliveryError) -> DeliveryError {
         }),
         DeliveryError::Unexplained { otherwise, .. } => DeliveryError::Unexplained {
             confirmed,
+            is_located: true,
             otherwise,
         },
         error if confirmed == 0 => error,

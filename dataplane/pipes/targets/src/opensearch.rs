@@ -20,8 +20,8 @@ use anabranch_pipes_records::mapping::{
     self, AddedFields, ChangeEvent, ChangeKind, EPOCH, FieldPath, FieldUse, FieldUses, event_time,
 };
 use anabranch_pipes_records::{
-    Batch, Capabilities, ChangeError, DELETIONS, DeliveryError, Prepared, RecordError,
-    RejectedRecord, Rejection, Source, Target, UserRecord,
+    Batch, Capabilities, ChangeError, DeliveryError, Prepared, RecordError, RejectedRecord,
+    Rejection, Source, Target, UserRecord,
 };
 use async_trait::async_trait;
 use base64_simd::STANDARD;
@@ -89,15 +89,6 @@ struct Operation {
     index: Option<String>,
     /// The document on one line. `None` deletes the key.
     document: Option<bytes::Bytes>,
-}
-
-impl Operation {
-    fn destination(&self) -> &str {
-        match self.document {
-            Some(_) => self.index.as_deref().unwrap_or_default(),
-            None => DELETIONS,
-        }
-    }
 }
 
 impl OpenSearchTarget {
@@ -319,17 +310,6 @@ impl Target for OpenSearchTarget {
         outcome(&operations, self.bulk(body, operations.len(), None).await?)
     }
 
-    fn destination<'a>(&self, record: &'a UserRecord) -> &'a str {
-        record
-            .prepared::<Operation>()
-            .map_or("", Operation::destination)
-    }
-
-    /// Only the versions of one document have an order.
-    fn order_key<'a>(&self, record: &'a UserRecord) -> Option<&'a str> {
-        record.prepared::<Operation>()?.key.as_deref()
-    }
-
     async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
         self.endpoint.probe().await.map(|()| None)
     }
@@ -497,12 +477,6 @@ fn outcome(
     operations: &[Operation],
     results: Vec<Result<(), DeliveryError>>,
 ) -> Result<(), DeliveryError> {
-    let mut last_passed = HashMap::new();
-    if results.iter().any(Result::is_err) {
-        let passed = (0..results.len()).filter(|offset| results[*offset].is_ok());
-        last_passed.extend(passed.map(|offset| (operations[offset].destination(), offset)));
-    }
-
     let mut rejected: Vec<RejectedRecord> = Vec::new();
     let mut rejected_keys = HashSet::new();
     for (offset, (operation, result)) in operations.iter().zip(results).enumerate() {
@@ -515,18 +489,6 @@ fn outcome(
                 rejected.push(RejectedRecord {
                     offset,
                     reason: rejection.reason().to_owned(),
-                });
-            }
-            // A later document for the same index shows that the error is about this one.
-            Err(DeliveryError::Unexplained { otherwise, .. })
-                if last_passed
-                    .get(operation.destination())
-                    .is_some_and(|last| *last > offset) =>
-            {
-                rejected_keys.extend(key);
-                rejected.push(RejectedRecord {
-                    offset,
-                    reason: otherwise.to_string(),
                 });
             }
             // Without dated indexes, no other record could pass either.
@@ -576,25 +538,6 @@ mod tests {
             (["12.5", "12.50", "1.25E1"], "12.5"),
         ] {
             assert_eq!(texts.map(number_key), [key; 3]);
-        }
-    }
-
-    #[test]
-    fn only_a_later_document_of_the_same_index_explains_an_error() {
-        for (indexes, is_rejected) in [("aaa", true), ("aba", false), ("aab", false)] {
-            let operations = indexes.chars().map(|index| Operation {
-                key: None,
-                index: Some(index.into()),
-                document: Some("{}".into()),
-            });
-            let failed = DeliveryError::Configuration("full".to_owned()).unexplained();
-            let results = vec![Ok(()), Err(failed), Ok(())];
-            let error = outcome(&operations.collect::<Vec<_>>(), results).expect_err("one fails");
-            assert_eq!(
-                matches!(error, DeliveryError::Record(_)),
-                is_rejected,
-                "{indexes}"
-            );
         }
     }
 

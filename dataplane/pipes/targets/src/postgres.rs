@@ -18,7 +18,7 @@ use anabranch_crds::pipe::{self, Mapping};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, Checkpoint, CommitGate, Confirmation, DELETIONS, DeliveryError, Prepared,
+    Batch, Capabilities, Checkpoint, CommitGate, Confirmation, DeliveryError, Origin, Prepared,
     RecordError, RejectedRecord, Rejection, Target, UserRecord,
 };
 use anabranch_wire::versioned_json::Unreadable;
@@ -80,6 +80,7 @@ pub struct PostgresTarget {
     table_name: String,
     mapping: Mapping,
     upsert: Option<Upsert>,
+    has_on_failure: bool,
     known: Mutex<KnownTable>,
     /// The last position that was written or read, by shard.
     positions: Mutex<HashMap<String, String>>,
@@ -104,7 +105,6 @@ enum Ending<'a> {
     },
     /// The transaction is rolled back, and its fields without a column are counted.
     Preview,
-    Rollback,
 }
 
 impl PostgresTarget {
@@ -136,6 +136,7 @@ impl PostgresTarget {
             table_name,
             mapping: pipe.mapping.clone(),
             upsert,
+            has_on_failure: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             known: Mutex::new(KnownTable {
                 table: Arc::new(table),
                 asked,
@@ -226,18 +227,16 @@ impl PostgresTarget {
         }
         let last = match ending {
             Ending::Commit { .. } => "COMMIT",
-            Ending::Preview | Ending::Rollback => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
+            Ending::Preview => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
         };
         // If the response is lost, the next attempt finds another position than it expects. Deferred constraints fail here.
         client
             .batch_execute(last)
             .await
-            .map_err(|error| row_failure(&error, batch))?;
+            .map_err(|error| self.row_failure(&error, batch))?;
 
-        if !matches!(ending, Ending::Rollback) {
-            for row in &rows {
-                self.unmapped.count(&row.unmapped);
-            }
+        for row in &rows {
+            self.unmapped.count(&row.unmapped);
         }
         let Ending::Commit { end, .. } = ending else {
             return Ok(table.describe(&rows));
@@ -261,7 +260,44 @@ impl PostgresTarget {
         if let Ending::Commit { end, .. } = ending {
             self.move_position(client, batch.shard_key, end).await?;
         }
-        execute(client, statements, batch).await
+        execute(client, statements, |error| self.row_failure(error, batch)).await
+    }
+
+    /// Classifies the error of a statement with rows.
+    fn row_failure(&self, error: &Error, batch: &Batch<'_>) -> DeliveryError {
+        let Some(reason) = error.as_db_error() else {
+            return postgres_failure(error);
+        };
+        let message = match reason.detail() {
+            Some(detail) => format!("{}: {detail}", reason.message()),
+            None => reason.message().to_owned(),
+        };
+        // A value for an identity column is a wrong configuration, but release 0.4 has promised a dead letter for it.
+        let is_dead_letter = *reason.code() == SqlState::GENERATED_ALWAYS && self.has_on_failure;
+        let is_duplicate =
+            [SqlState::UNIQUE_VIOLATION, SqlState::EXCLUSION_VIOLATION].contains(reason.code());
+        if is_duplicate && batch.origin == Origin::Resumed {
+            // Only a preview has such a batch.
+            DeliveryError::Superseded
+        } else if *reason.code() == SqlState::CARDINALITY_VIOLATION {
+            // Two spellings of one key, such as a UUID in upper and lower case. Smaller batches separate them.
+            DeliveryError::Record(Rejection::TooLarge(message))
+        } else if has_no_room(error) {
+            // Bisecting finds the record that has to wait, and uses no attempt.
+            match batch.records {
+                [_] => DeliveryError::Held {
+                    confirmed: 0,
+                    reason: message,
+                },
+                _ => DeliveryError::Record(Rejection::TooLarge(message)),
+            }
+        } else if is_row_error(error) || is_dead_letter {
+            DeliveryError::rejected(message)
+        } else if concerns_every_row(reason) {
+            postgres_failure(error)
+        } else {
+            postgres_failure(error).unexplained()
+        }
     }
 
     /// Moves the position of a shard to `end`, if the database still has the position that this worker knows.
@@ -366,7 +402,6 @@ impl Target for PostgresTarget {
         Capabilities {
             confirmation: Confirmation::Checkpoint,
             records_max: RECORDS_MAX,
-            has_dry_run: true,
             ..Capabilities::DEFAULT
         }
     }
@@ -399,18 +434,6 @@ impl Target for PostgresTarget {
             gate: &gate.shared(),
         };
         let write = async |client: &mut Client| self.write(client, batch, ending).await;
-        self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
-    }
-
-    fn destination<'a>(&self, record: &'a UserRecord) -> &'a str {
-        match record.prepared::<Row>() {
-            Some(row) if row.is_deletion() => DELETIONS,
-            _ => "",
-        }
-    }
-
-    async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let write = async |client: &mut Client| self.write(client, batch, Ending::Rollback).await;
         self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
     }
 
@@ -453,7 +476,7 @@ async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, Deliv
 async fn execute(
     client: &Client,
     statements: &[Statement],
-    batch: &Batch<'_>,
+    classify: impl Fn(&Error) -> DeliveryError,
 ) -> Result<(), DeliveryError> {
     for statements in statements.chunks(PIPELINE_MAX) {
         let running: Vec<_> = statements
@@ -462,7 +485,7 @@ async fn execute(
             .collect();
         // After the first error, the others only say that the transaction is aborted.
         for (statement, result) in statements.iter().zip(join_all(running).await) {
-            let found = result.map_err(|error| row_failure(&error, batch))?;
+            let found = result.map_err(|error| classify(&error))?;
             if found < statement.row_count as u64
                 && let Some(error) = &statement.if_missing
             {
@@ -483,45 +506,21 @@ fn text<T: ToSql + Sync>(value: &T) -> (&(dyn ToSql + Sync), Type) {
     (value, Type::TEXT)
 }
 
-/// Classifies the error of a statement with rows.
-fn row_failure(error: &Error, batch: &Batch<'_>) -> DeliveryError {
-    let Some(reason) = error.as_db_error() else {
-        return postgres_failure(error);
-    };
-    let message = match reason.detail() {
-        Some(detail) => format!("{}: {detail}", reason.message()),
-        None => reason.message().to_owned(),
-    };
-    if *reason.code() == SqlState::CARDINALITY_VIOLATION {
-        // Two spellings of one key, such as a UUID in upper and lower case. Smaller batches separate them.
-        DeliveryError::Record(Rejection::TooLarge(message))
-    } else if has_no_room(error) {
-        // Bisecting finds the record that has to wait, and uses no attempt.
-        match batch.records {
-            [_] => DeliveryError::Held {
-                confirmed: 0,
-                reason: message,
-            },
-            _ => DeliveryError::Record(Rejection::TooLarge(message)),
-        }
-    } else if is_row_error(error) {
-        DeliveryError::rejected(message)
-    } else if is_outage(reason) {
-        postgres_failure(error)
-    } else {
-        postgres_failure(error).unexplained()
-    }
-}
-
-/// Whether the server reports its own state: a connection, a standby, a conflict, its resources, a lock, a shutdown or its disk. Such
-/// an error can hit one row for a while, although the row is valid. A trigger can raise any code.
-fn is_outage(reason: &DbError) -> bool {
-    let classes = [
-        "08", "25", "40", "53", "55P03", "57", "58", "XX001", "XX002",
+/// Whether the code stands for the state of the server or for the definition of the table. A trigger can raise any code, and a policy
+/// of row security can deny one row or all.
+fn concerns_every_row(reason: &DbError) -> bool {
+    // A connection, a standby, a conflict, resources, a lock, a shutdown, the disk, and a foreign server.
+    const OUTAGES: [&str; 12] = [
+        "08", "25", "40", "53", "55", "57", "58", "72", "F0", "HV", "XX001", "XX002",
     ];
+    // An unsupported feature, the role, the database, the schema, and the table with its columns and permissions.
+    const SETTINGS: [&str; 5] = ["0A", "28", "3D", "3F", "42"];
     let code = reason.code().code();
-    reason.routine() != Some("exec_stmt_raise")
-        && classes.iter().any(|class| code.starts_with(class))
+    let mut classes = OUTAGES.iter().chain(&SETTINGS);
+    !matches!(
+        reason.routine(),
+        Some("exec_stmt_raise" | "ExecWithCheckOptions")
+    ) && classes.any(|class| code.starts_with(class))
 }
 
 fn positions_failure(error: &Error) -> DeliveryError {

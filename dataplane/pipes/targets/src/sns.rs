@@ -174,11 +174,16 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
         {
             DeliveryError::Target(reason)
         }
-        _ => DeliveryError::Configuration(format!(
-            "{reason}: check topicArn, subject and the credentials"
-        ))
-        .unexplained(),
+        // Other parameters come from the record too, such as the group of a FIFO topic.
+        code if code.contains("Parameter") => misconfigured(&reason).unexplained(),
+        _ => misconfigured(&reason),
     })
+}
+
+fn misconfigured(reason: &str) -> DeliveryError {
+    DeliveryError::Configuration(format!(
+        "{reason}: check topicArn, subject and the credentials"
+    ))
 }
 
 #[cfg(test)]
@@ -206,6 +211,10 @@ mod tests {
         assert!(matches!(
             error("InvalidParameter", "Invalid parameter: Subject"),
             DeliveryError::Unexplained { .. }
+        ));
+        assert!(matches!(
+            error("KMSDisabled", "The key is disabled"),
+            DeliveryError::Configuration(_)
         ));
         assert!(matches!(
             error("Throttling", "Rate exceeded"),

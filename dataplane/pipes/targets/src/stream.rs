@@ -25,7 +25,7 @@ use anabranch_wire::ErrorKind;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use async_trait::async_trait;
 use rustls::ClientConfig;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use self::call_size::{BYTES_MAX, CallSize};
 use self::earlier_releases::AssumedLeaderships;
@@ -44,6 +44,8 @@ const BACKOFF: Duration = Duration::from_millis(200);
 const RETRY_TIME_MAX: Duration = Duration::from_mins(4);
 /// How long a batch is retried here while no call writes anything.
 const STALL_TIME_MAX: Duration = Duration::from_secs(15);
+/// How long the start of a pipe waits for the description of a stream elsewhere.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The limit of `PutRecords` that every server has.
 const RECORDS_MAX: usize = 500;
 /// The default region of release 0.2.
@@ -205,6 +207,16 @@ impl StreamTarget {
         })
     }
 
+    /// Fails only if the description says that the stream does not exist. The keys of a pipe need not allow a description.
+    fn check_exists<T>(&self, described: Result<T, CallError>) -> Result<(), DeliveryError> {
+        match described {
+            Err(error) if error.is(ErrorKind::ResourceNotFoundException) => {
+                Err(self.failure(&error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn failure(&self, error: &CallError) -> DeliveryError {
         let message = without_signed_request(&error.to_string()).to_owned();
         let status = match error {
@@ -243,6 +255,30 @@ impl Target for StreamTarget {
             bytes_max: BYTES_MAX,
             timeout: BATCH_TIME_MAX,
             ..Capabilities::DEFAULT
+        }
+    }
+
+    async fn prepare(&self, source: &Source, _has_started: bool) -> Result<(), DeliveryError> {
+        match &self.server {
+            // A mirror can create its target, and watches it itself.
+            _ if self.states.is_some() => Ok(()),
+            Server::Own(_) => self.refresh().await,
+            Server::Other(server) => {
+                let describing = server.describe(&self.stream, &source.region);
+                match timeout(LOOKUP_TIMEOUT, describing).await {
+                    Ok(Ok(described)) => self.check_exists(described),
+                    // The first batch reports an outage, and names its record.
+                    _ => Ok(()),
+                }
+            }
+        }
+    }
+
+    /// Leaves out a stream elsewhere, because AWS has one quota for the descriptions of an account.
+    async fn refresh(&self) -> Result<(), DeliveryError> {
+        match &self.server {
+            Server::Own(kinesis) => self.check_exists(stream_summary(kinesis, &self.stream).await),
+            Server::Other(_) => Ok(()),
         }
     }
 

@@ -5,20 +5,64 @@ use std::time::Duration;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_pipe_api::dead_letters::Handled;
-use anabranch_pipe_api::pipe_state::{HEALTH, PipeEntries, StoredDeadLetters, StoredPipeHealth};
+use anabranch_pipe_api::pipe_state::{
+    HEALTH, PipeEntries, StoredDeadLetters, StoredDiscards, StoredPipeHealth,
+};
 use anabranch_wire::versioned_json::decode;
 
 /// The dead letters of a pipe that are neither replayed, discarded nor expired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WaitingLetters {
     pub count: u64,
+    /// How many of them are discarded records.
+    pub discarded: u64,
     /// The time until the oldest one expires. `None` for a bucket, whose rules are not known.
     pub expires_in: Option<Duration>,
 }
 
 impl WaitingLetters {
-    /// `retention` gives the retention period of a stream, if the stream exists.
+    /// `None` if the pipe keeps no dead letters. `retention` gives the retention period of a stream, if the stream exists.
     pub fn of(
+        health: &StoredPipeHealth,
+        handled: &Handled,
+        retention: impl Fn(&str) -> Option<Duration>,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let stored = health.dead_letters.as_ref();
+        let stored =
+            stored.map(|it| Self::in_destination(it, handled.without_discards(), retention, now));
+        let discards = health.discards.as_ref();
+        let discards = discards.map(|it| Self::of_discards(it, &handled.of_discards(), now));
+        stored
+            .into_iter()
+            .chain(discards)
+            .reduce(|stored, discards| Self {
+                count: stored.count + discards.count,
+                discarded: discards.count,
+                expires_in: stored
+                    .expires_in
+                    .into_iter()
+                    .chain(discards.expires_in)
+                    .min(),
+            })
+    }
+
+    fn of_discards(stored: &StoredDiscards, handled: &Handled, now: Timestamp) -> Self {
+        let now = now.as_millis().cast_signed();
+        let count = stored.counts.without(handled, 0);
+        // A paused pipe does not count again.
+        if count == 0 || stored.last_expiry.is_some_and(|last| last < now) {
+            return Self::default();
+        }
+        let left = |first: i64| Duration::from_millis(first.max(now).abs_diff(now));
+        Self {
+            count,
+            discarded: count,
+            expires_in: stored.first_expiry.map(left),
+        }
+    }
+
+    fn in_destination(
         stored: &StoredDeadLetters,
         mut handled: Handled,
         retention: impl Fn(&str) -> Option<Duration>,
@@ -39,6 +83,7 @@ impl WaitingLetters {
         let count = stored.written.without(&handled, stored.counted_since);
         Self {
             count,
+            discarded: 0,
             expires_in: expires_in.filter(|_| count > 0),
         }
     }
@@ -55,9 +100,9 @@ impl WaitingLetters {
         };
         let pipes = entries.iter().filter_map(|(key, value)| {
             let pipe = key.strip_prefix(HEALTH)?;
-            let stored = decode::<StoredPipeHealth>(key, value).ok()?.dead_letters?;
+            let health = decode(key, value).ok()?;
             let handled = Handled::of(pipe, entries).ok()?;
-            Some((pipe, Self::of(&stored, handled, retention, now)))
+            Some((pipe, Self::of(&health, &handled, retention, now)?))
         });
         pipes.collect()
     }

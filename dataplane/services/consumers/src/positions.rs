@@ -130,6 +130,14 @@ impl SiteConsumers {
         })
     }
 
+    /// The time of the measurement, if no mirror can copy the stream with this origin ID into `stream`. A mirror that has not reached
+    /// its source yet does not know the ID.
+    pub fn without_way_back_at(&self, stream: &str, origin_id: i64) -> Option<i64> {
+        let mut mirrors = self.pipes_of(stream).filter_map(|(_, it)| it.mirror);
+        let may_exist = mirrors.any(|it| it.source_origin_id.is_none_or(|id| id == origin_id));
+        (!may_exist).then(|| self.time.as_millis().cast_signed())
+    }
+
     /// The pipes that read `stream`, and the mirrors that write it.
     fn pipes_of<'a>(
         &'a self,

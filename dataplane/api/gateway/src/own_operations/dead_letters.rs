@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anabranch_pipe_api::dead_letters::{
-    DescribeReplayInput, DescribeReplayOutput, DiscardDeadLettersOutput, HandleDeadLettersInput,
-    Handled, IDS_MAX, LetterPage, ListDeadLettersInput, PageQuery, ReplayDeadLettersOutput,
-    ReplayOrder, Selection, is_id_of,
+    DISCARDS_TOKEN, DescribeReplayInput, DescribeReplayOutput, DiscardDeadLettersOutput,
+    HandleDeadLettersInput, Handled, IDS_MAX, LetterPage, ListDeadLettersInput, PageQuery,
+    ReplayDeadLettersOutput, ReplayOrder, Selection, is_id_of,
 };
 use anabranch_pipe_api::pipe_state::{HANDLED, PipeEntries, REPLAYS};
 use anabranch_status::shapes::{DeadLetterSummary, Pipe};
@@ -53,16 +53,31 @@ pub(super) async fn list(
     if let Some(page) = query.take_skipped() {
         return Ok(page);
     }
-    let Some(failures) = &summary.stream else {
+    let has_destination = summary.stream.is_some() || summary.bucket.is_some();
+    if !has_destination {
+        query
+            .next_token
+            .get_or_insert_with(|| DISCARDS_TOKEN.to_owned());
+    }
+    let discards_follow = summary.discarded > 0 && !query.is_for_discards();
+    let mut page = if let Some(failures) =
+        summary.stream.as_ref().filter(|_| !query.is_for_discards())
+    {
+        let snapshot = services.snapshot();
+        let failures = Arc::clone(find_stream(&snapshot, failures)?);
+        let shards = Arc::clone(&services.shards);
+        let name = name.clone();
+        let scan = Box::pin(async move { stream::page(&*shards, &failures, &name, &query).await });
+        services.long_calls.run(access.caller(), 0, scan).await?
+    } else {
         check_worker(&pipe)?;
-        return bucket::page(services, name, &query).await;
+        bucket::page(services, name, &query).await?
     };
-    let snapshot = services.snapshot();
-    let failures = Arc::clone(find_stream(&snapshot, failures)?);
-    let shards = Arc::clone(&services.shards);
-    let name = name.clone();
-    let scan = Box::pin(async move { stream::page(&*shards, &failures, &name, &query).await });
-    services.long_calls.run(access.caller(), 0, scan).await
+    if discards_follow {
+        page.next_token
+            .get_or_insert_with(|| DISCARDS_TOKEN.to_owned());
+    }
+    Ok(page)
 }
 
 /// Stores the order for the worker, which marks the dead letters when it has delivered them.
@@ -214,7 +229,7 @@ fn summary_of(pipe: &Pipe) -> Result<&DeadLetterSummary, ApiError> {
         let name = &pipe.pipe_name;
         invalid_argument(if pipe.counts.is_some() {
             format!(
-                "Pipe {name} keeps no dead letters: it has no `onFailure`, or one without payloads."
+                "Pipe {name} keeps no dead letters: its `onFailure` has no payloads, or its worker has an earlier release."
             )
         } else {
             format!("Pipe {name} has not started yet, or its worker has an earlier release.")

@@ -4,8 +4,8 @@
 //! of earlier releases can still read a report, and no worker takes an encrypted window for an empty one.
 
 use anabranch_pipe_api::pipe_state::{
-    COLUMNS, HEALTH, LETTER_PAGES, PipeEntries, REPLAYED, REPLAYS, SHARES, StateSentence, WINDOWS,
-    error_without_content,
+    COLUMNS, DISCARDED, HEALTH, LETTER_PAGES, PipeEntries, REPLAYED, REPLAYS, SHARES,
+    StateSentence, WINDOWS, error_without_content,
 };
 use anabranch_store::entry::{KeyRing, RecordKey};
 use anabranch_wire::versioned_json::withheld;
@@ -30,7 +30,7 @@ enum Kind {
     Replay,
     /// The state of a window, which a function has made from records.
     Window,
-    /// The inferred columns, which have the names of fields, or a page of dead letters.
+    /// The inferred columns, which have the names of fields, the error of discarded records, or a page of dead letters.
     Content,
 }
 
@@ -43,7 +43,7 @@ impl<'a> ContentEntry<'a> {
             REPLAYS => Kind::Replay,
             REPLAYED if rest.ends_with("/order") => Kind::Replay,
             WINDOWS => Kind::Window,
-            COLUMNS | LETTER_PAGES => Kind::Content,
+            COLUMNS | DISCARDED | LETTER_PAGES => Kind::Content,
             _ => return None,
         };
         let pipe = rest.split('/').next()?;
@@ -54,7 +54,8 @@ impl<'a> ContentEntry<'a> {
     pub(super) fn prefixes(pipe: &str) -> Vec<String> {
         let single =
             [HEALTH, REPLAYS, COLUMNS, LETTER_PAGES].map(|prefix| format!("{prefix}{pipe}"));
-        let several = [SHARES, REPLAYED, WINDOWS].map(|prefix| format!("{prefix}{pipe}/"));
+        let several =
+            [SHARES, REPLAYED, WINDOWS, DISCARDED].map(|prefix| format!("{prefix}{pipe}/"));
         single.into_iter().chain(several).collect()
     }
 
@@ -226,6 +227,7 @@ mod tests {
             ("replay/p", replay.clone()),
             ("replayed/p/7/order", replay),
             (WINDOW, json!({ "start": 1, "state": { "private": 1 } })),
+            ("discarded/p/5-0", json!({ "error": "private" })),
             ("columns/p", json!({ "columns": [["private", "bigint"]] })),
         ];
         entries.map(|(name, value)| (name.to_owned(), value)).into()

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_wire::versioned_json::{Unreadable, decode};
+use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -19,6 +20,9 @@ pub const SKIPPED_MAX: usize = 1_000;
 /// An ID has hexadecimal digits: first the time, then a hash of the first record, and then a checksum.
 const TIME_DIGITS: usize = 11;
 const CHECKED_DIGITS: usize = TIME_DIGITS + 8;
+const CHECKED_DIGITS_OF_DISCARD: usize = TIME_DIGITS + 16;
+/// What follows the digits in the ID of a discarded record.
+const DISCARD_SUFFIX: char = 'r';
 /// The most entries of [`LetterCounts`].
 const TIMES_MAX: usize = 64;
 /// The most IDs that a [`Recount`] remembers.
@@ -35,6 +39,17 @@ pub fn id_from_parts(pipe: &str, time: i64, name: &str) -> String {
     with_checksum(pipe, &format!("{time:011x}{hash:08x}"))
 }
 
+/// The ID of a discarded record, which waits in the stream of its pipe. Millions of them can have one time, so the hash is longer.
+pub fn discard_id(pipe: &str, time: i64, name: &str) -> String {
+    let hash = u128::from_be_bytes(Md5::digest(name).into()) >> 64;
+    let id = with_checksum(pipe, &format!("{time:011x}{hash:016x}"));
+    format!("{id}{DISCARD_SUFFIX}")
+}
+
+pub fn is_discard_id(id: &str) -> bool {
+    id.ends_with(DISCARD_SUFFIX)
+}
+
 fn with_checksum(pipe: &str, digits: &str) -> String {
     let checksum = crc32fast::hash(format!("{pipe}/{digits}").as_bytes()) & 0xffff;
     format!("{digits}{checksum:04x}")
@@ -42,12 +57,16 @@ fn with_checksum(pipe: &str, digits: &str) -> String {
 
 /// False for a mistyped ID, and for one of another pipe.
 pub fn is_id_of(pipe: &str, id: &str) -> bool {
-    let digits = id.get(..CHECKED_DIGITS);
+    let (id, length) = match id.strip_suffix(DISCARD_SUFFIX) {
+        Some(id) => (id, CHECKED_DIGITS_OF_DISCARD),
+        None => (id, CHECKED_DIGITS),
+    };
+    let digits = id.get(..length);
     digits.is_some_and(|digits| with_checksum(pipe, digits) == id)
 }
 
 /// The time of a dead letter.
-pub(super) fn time_of(id: &str) -> i64 {
+pub fn time_of(id: &str) -> i64 {
     let digits = id.get(..TIME_DIGITS).unwrap_or_default();
     i64::from_str_radix(digits, 16).unwrap_or(0)
 }
@@ -95,6 +114,23 @@ impl Handled {
             (format!("{HANDLED}{pipe}"), json!(self)),
             (format!("{HANDLED_BEFORE}{pipe}"), json!(self.before)),
         ])
+    }
+
+    /// The marks that apply to discarded records.
+    #[must_use]
+    pub fn of_discards(&self) -> Self {
+        let mut marks = self.clone();
+        marks.ids.retain(|id| is_discard_id(id));
+        marks.skipped.clear();
+        marks
+    }
+
+    /// The marks that apply to the dead letters in `onFailure`.
+    #[must_use]
+    pub fn without_discards(&self) -> Self {
+        let mut marks = self.clone();
+        marks.ids.retain(|id| !is_discard_id(id));
+        marks
     }
 
     pub fn contains(&self, id: &str) -> bool {
@@ -224,6 +260,15 @@ pub(super) mod tests {
         for wrong in [&id.replacen('1', "2", 1), &id[1..], "", "ééééééééééééé"] {
             assert!(!is_id_of("p", wrong), "{wrong}");
         }
+    }
+
+    #[test]
+    fn the_records_of_a_long_range_have_different_ids() {
+        let names = (0..200_000_u128).map(|it| (it * 0x0123_4567_89ab_cdef_0123).to_string());
+        let ids: BTreeSet<_> = names.map(|name| discard_id("p", 5, &name)).collect();
+        assert_eq!(ids.len(), 200_000);
+        let id = ids.first().expect("an ID");
+        assert!(is_id_of("p", id) && is_discard_id(id) && time_of(id) == 5);
     }
 
     #[test]

@@ -16,6 +16,8 @@ const DATA_BYTES_MAX: usize = 256 << 10;
 const RECORDS_MAX: usize = 100;
 /// What the token of a page of skipped dead letters begins with. No ID of a shard and no path of an object does.
 const SKIPPED_TOKEN: &str = "/skipped/";
+/// What the token of a page of discarded records begins with. These follow the dead letters in `onFailure`.
+pub const DISCARDS_TOKEN: &str = "/discarded/";
 const SKIPPED_ERROR: &str = "a replay has skipped this dead letter, because it is damaged or lacks its records: look for it in onFailure at this time, and then discard it";
 
 /// The output of `ListDeadLetters`. A page can be empty although more follow.
@@ -55,7 +57,7 @@ pub struct DeadRecord {
     pub decoded: Option<Excerpt>,
 }
 
-/// Which page to read. Only the worker of a pipe has the keys of its bucket, so the gateway stores this for it.
+/// Which page to read. Only the worker of a pipe has the keys of its bucket and can decode its records, so the gateway stores this for it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PageQuery {
@@ -85,6 +87,11 @@ impl PageQuery {
             next_token: Some(format!("{SKIPPED_TOKEN}{}", dead_letters.last()?.id)),
             dead_letters,
         })
+    }
+
+    pub fn is_for_discards(&self) -> bool {
+        let token = self.next_token.as_ref();
+        token.is_some_and(|token| token.starts_with(DISCARDS_TOKEN))
     }
 
     fn letters_max(&self) -> usize {
@@ -119,7 +126,10 @@ impl<'a> PageBuilder<'a> {
     }
 
     pub fn add(&mut self, failure: FailureRecord) {
-        let id = letter_id(&failure);
+        self.add_with_id(letter_id(&failure), failure);
+    }
+
+    pub fn add_with_id(&mut self, id: String, failure: FailureRecord) {
         let handled = &self.query.handled;
         if failure.pipe != self.pipe || handled.contains(&id) || handled.skipped.contains(&id) {
             return;

@@ -215,6 +215,7 @@ mod tests {
     fn report(now: i64, copied_back: Option<i64>, processed: Option<i64>) -> PositionReport {
         let at_source = |seconds: i64| (seconds + SKEW) * 1_000;
         PositionReport {
+            without_way_back_at: None,
             origin_id: 7,
             time: at_source(now),
             way_back: copied_back.map(|until| WayBack {

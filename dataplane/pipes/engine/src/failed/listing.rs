@@ -1,4 +1,4 @@
-//! Answers the gateways' queries for dead letters in a bucket. The owner of a pipe does so also while the pipe is paused or broken.
+//! Answers the gateways' queries for dead letters in a bucket, and for discarded records. The owner of a pipe does so also while the pipe is paused or broken.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,10 +6,12 @@ use std::time::Duration;
 use anabranch_pipe_api::dead_letters::{PageAnswer, PageQuery};
 use anabranch_pipe_api::pipe_state::{LETTER_PAGES, LETTER_QUERIES, PipeEntries};
 use anabranch_wire::versioned_json::decode;
+use futures_util::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 use tracing::warn;
 
+use crate::failed::discards;
 use crate::pipe::configured::ConfiguredPipe;
 use crate::progress::state::PipeState;
 use crate::services::Services;
@@ -29,9 +31,15 @@ pub(crate) async fn answer(
     let mut entries = PipeEntries::from([(key.clone(), Value::Null)]);
     if let Ok(query) = decode::<PageQuery>(&key, &stored) {
         let seconds = READ_TIMEOUT.as_secs();
-        let page = timeout(READ_TIMEOUT, services.letter_page(&configured, &query))
+        let (place, reading) = if query.is_for_discards() {
+            let reading = discards::page(&services, &state, &configured, &query);
+            ("the stream", reading.boxed())
+        } else {
+            ("onFailure.s3", services.letter_page(&configured, &query))
+        };
+        let page = timeout(READ_TIMEOUT, reading)
             .await
-            .unwrap_or_else(|_| Err(format!("onFailure.s3: no response within {seconds} s")));
+            .unwrap_or_else(|_| Err(format!("{place}: no response within {seconds} s")));
         let answer = PageAnswer { id: query.id, page };
         entries.insert(format!("{LETTER_PAGES}{pipe}"), json!(answer));
     }

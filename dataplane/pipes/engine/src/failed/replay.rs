@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::{Kinesis, Position, is_open, list_shards, rfc3339};
+use anabranch_pipe_api::dead_letters::IDS_MAX;
 use anabranch_pipe_api::pipe_state::REPLAYS;
 use anabranch_pipes_records::{Batch, DeliveryError, Source, Target as _, UserRecord};
 use anabranch_pipes_targets::StreamTarget;
@@ -41,7 +42,7 @@ const COMMIT_TIMEOUT_IN_SHARD: Duration = Duration::from_secs(1);
 const RECENT: i64 = 120_000;
 
 /// What was done with the failure records.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replayed {
     /// Records that are in their stream again.
     pub records: usize,
@@ -49,6 +50,8 @@ pub struct Replayed {
     pub incomplete: usize,
     /// Where the next replay starts, by the clock of the server. `None` if there were no failure records.
     pub until: Option<Timestamp>,
+    /// The IDs of the replayed dead letters, by pipe. Of too many to mark, one more than [`IDS_MAX`] is kept.
+    pub ids: BTreeMap<String, Vec<String>>,
 }
 
 /// The end of a replay to a pipe.
@@ -127,6 +130,8 @@ pub async fn replay(
         for letter in window.values() {
             put(kinesis, letter).await?;
             replayed.records += letter.records.len();
+            let ids = replayed.ids.entry(letter.pipe.clone()).or_default();
+            ids.extend((ids.len() <= IDS_MAX).then(|| letter.id.clone()));
         }
         if end.is_none() {
             return Ok(replayed);

@@ -138,7 +138,7 @@ impl Batcher {
         }
     }
 
-    /// Adds an item. Call this only after [`Decision::Wait`], or while a batch is being sent.
+    /// Adds an item. Call this only after [`Decision::Wait`].
     pub(crate) fn push(&mut self, item: Item) {
         match item {
             Item::Records(records) => self.waiting.extend(records),
@@ -149,11 +149,6 @@ impl Batcher {
             }
             Item::Signal(signal) => self.signals.push_back(signal),
         }
-    }
-
-    /// The records that are in no batch yet.
-    pub(crate) fn waiting(&self) -> impl Iterator<Item = &UserRecord> {
-        self.waiting.iter()
     }
 
     /// The memory of the records in the batcher.

@@ -8,7 +8,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::failed::dead_letters::Stage;
 use crate::flow::intake::Decoded;
-use crate::flow::misfits;
 use crate::flow::queue::{Sender, Signal};
 use crate::flow::retry::{FailureCondition, Part, RETRY_BACKOFF};
 use crate::pipe::run::{Run, record_id, within};
@@ -76,7 +75,6 @@ impl Feeder {
                 self.run.journal.ledger().replace(&record, 0);
                 continue;
             }
-            misfits::keep_sample(&self.run, &checked);
             // The records before the rejected one do not wait for it, unless their batch would store a checkpoint inside the record.
             let waits =
                 |earlier: &UserRecord| self.run.stores_ends() && earlier.is_followed_by(&record);
@@ -89,7 +87,6 @@ impl Feeder {
             checked.extend(hold(&self.run, self.place, rejected, stage, refresh).await?);
             refresh = Refresh::NotNeeded;
         }
-        misfits::keep_sample(&self.run, &checked);
         self.lane.send(checked).await
     }
 
@@ -152,7 +149,6 @@ impl Feeder {
 }
 
 /// Waits until a rejected record passes the check of the target, and returns it. Returns `None` if it was dead-lettered instead.
-/// A record that would be discarded without evidence is returned with the mark of [`misfits`].
 pub(crate) async fn hold(
     run: &Run,
     place: Place,
@@ -161,7 +157,6 @@ pub(crate) async fn hold(
     mut refresh: Refresh,
 ) -> Result<Option<UserRecord>, Stop> {
     let target = &run.outputs.target;
-    let policy = run.policy();
     let mut part = Part::new(Vec::new());
     let mut backoff = RETRY_BACKOFF;
     let reason = loop {
@@ -182,18 +177,11 @@ pub(crate) async fn hold(
             return Ok(Some(record));
         };
 
+        let policy = run.policy();
         let rejections = policy.count_rejection(part.verdict.rejections);
         part.verdict.rejections = rejections;
         part.verdict.reason = reason.into();
-        if run.report.is_skipped(&record.sequence_number) {
-            break FailureCondition::RetryAttemptsExhausted;
-        }
-        if policy.is_exhausted(rejections) {
-            if error.is_none() && run.discards() && !misfits::sample_fits(run) {
-                misfits::mark(&mut record);
-                run.report.clear(place);
-                return Ok(Some(record));
-            }
+        if policy.is_exhausted(rejections) || run.report.is_skipped(&record.sequence_number) {
             break FailureCondition::RetryAttemptsExhausted;
         }
         if policy.is_expired(rejections, run.age(&record)) {

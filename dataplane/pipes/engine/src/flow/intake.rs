@@ -1,8 +1,9 @@
 //! Turns a record of the stream into the user records of a pipe: unpacks, decodes and filters. Pure.
 
 use anabranch_crds::DesiredPipe;
+use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{
-    Decoder, Filter, FilterVerdict, RecordError, Unit, UserRecord, is_blank,
+    Decoder, Ends, Filter, FilterVerdict, RecordError, Unit, UserRecord, is_blank,
 };
 use anabranch_wire::shapes::Record;
 use anabranch_wire::{Aggregate, Blob, Text};
@@ -42,6 +43,14 @@ impl Intake {
             after_transform: Decoder::after_transform(pipe),
             keeps_records,
         })
+    }
+
+    /// For a target that is not open.
+    pub(crate) fn of_manifest(pipe: &DesiredPipe) -> Result<Self, String> {
+        match pipe.target {
+            Spec::Function(_) | Spec::Stream(_) => Self::new(pipe, Unit::Record),
+            _ => Self::new(pipe, Unit::UserRecord),
+        }
     }
 
     /// Adds the user records that pass the filter to `found`. Returns how many the filter cannot read. As in AWS Lambda, those
@@ -87,6 +96,7 @@ impl Intake {
                     part,
                     kept_before: kept,
                     is_last: false,
+                    ends: Ends::Part,
                     is_decoded: data.len() != length,
                     partition_key: key.map(Text::from).or_else(|| whole.partition_key.clone()),
                     ..with_data(&whole, data)
@@ -118,6 +128,7 @@ impl Intake {
 
         if let Some(last) = found[start..].last_mut() {
             last.record.is_last = true;
+            last.record.ends = Ends::Record;
         }
         unreadable
     }
@@ -193,6 +204,11 @@ impl Intake {
                 record: UserRecord {
                     piece,
                     is_last: record.is_last && index + 1 == count,
+                    ends: if index + 1 == count {
+                        record.ends
+                    } else {
+                        Ends::Piece
+                    },
                     is_decoded: data.len() != length,
                     ..with_data(record, data)
                 },
@@ -291,6 +307,8 @@ fn with_data(record: &UserRecord, data: Blob) -> UserRecord {
         kept_before: record.kept_before,
         piece: record.piece,
         is_last: record.is_last,
+        ends: record.ends,
+        serial: record.serial,
         approximate_arrival_timestamp: record.approximate_arrival_timestamp,
         partition_key: record.partition_key.clone(),
         hash_key: record.hash_key.clone(),

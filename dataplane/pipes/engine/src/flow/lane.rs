@@ -1,11 +1,8 @@
 //! A lane sends one batch after the other, until each record is delivered or dead-lettered.
 
 mod delivery;
-mod inquiry;
-mod repeat;
-mod trial;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -24,13 +21,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use self::delivery::Delivery;
-use self::repeat::LastDelivery;
-use self::trial::{Identity, Suspects};
 use crate::flow::batcher::{Batcher, Decision, Limits, Moment, Shape};
-use crate::flow::blame::Evidence;
 use crate::flow::feeder::Feeder;
-use crate::flow::misfits;
-use crate::flow::queue::{Item, Receiver, Signal};
+use crate::flow::queue::{Receiver, Signal};
 use crate::flow::retry::{Part, Policy, Step};
 use crate::pipe::run::{Run, record_id, within};
 use crate::pipe::tasks::Stop;
@@ -63,10 +56,6 @@ pub(crate) struct Lane {
     output: Output,
     /// The files that are being written.
     files: Option<PlannedFiles>,
-    /// The records that a trial has delivered, and whose turn has not come yet.
-    ahead: HashSet<Identity>,
-    suspects: Option<Suspects>,
-    last_delivery: Option<LastDelivery>,
 }
 
 /// What a lane knows of its shard.
@@ -102,27 +91,6 @@ pub(crate) struct ResumedFiles {
     pub(crate) done: CancellationToken,
 }
 
-/// The records behind the batch that is being sent.
-struct Inbox {
-    queue: Receiver,
-    batcher: Batcher,
-}
-
-impl Inbox {
-    /// Moves records from the queue to the batcher, where they can be looked at, until it has `count` wanted ones.
-    fn read_ahead(&mut self, count: usize, is_wanted: impl Fn(&UserRecord) -> bool) {
-        let mut found = self.batcher.waiting().filter(|it| is_wanted(it)).count();
-        while found < count
-            && let Some(item) = self.queue.try_recv()
-        {
-            if let Item::Records(records) = &item {
-                found += records.iter().filter(|it| is_wanted(it)).count();
-            }
-            self.batcher.push(item);
-        }
-    }
-}
-
 impl Shape for Lane {
     fn size(&self, record: &UserRecord) -> usize {
         match &self.output {
@@ -145,45 +113,41 @@ impl Lane {
             index,
             output,
             files: None,
-            ahead: HashSet::new(),
-            suspects: None,
-            last_delivery: None,
         }
     }
 
     /// Sends the records of `queue`, until its shard ends or the pipe stops.
     pub(crate) async fn run(
         mut self,
-        queue: Receiver,
+        mut queue: Receiver,
         unfinished: Option<Unfinished>,
     ) -> Result<(), Stop> {
         let (planned, mut files) = match unfinished {
             Some(Unfinished { shards, files }) => (Some(shards), files),
             None => (None, None),
         };
-        let batcher = Batcher::new(self.limits(), planned);
-        let mut inbox = Inbox { queue, batcher };
+        let mut batcher = Batcher::new(self.limits(), planned);
 
         while !self.run.tasks.stop.is_cancelled() {
             let moment = Moment {
                 now: Instant::now(),
                 millis: self.run.services.now(),
-                has_more: !inbox.queue.is_empty(),
-                memory_max: inbox.queue.batch_memory_max(),
+                has_more: !queue.is_empty(),
+                memory_max: queue.batch_memory_max(),
                 open_window: self.run.outputs.target.open_window(&self.shard.key),
             };
-            match inbox.batcher.decide(&self, &moment) {
+            match batcher.decide(&self, &moment) {
                 Decision::Send(records) => {
                     self.count_fill(&records);
-                    self.process(records, &mut inbox).await?;
-                    inbox.queue.keep(inbox.batcher.memory());
+                    self.process(records).await?;
+                    queue.keep(batcher.memory());
                     self.yield_to_other_workers().await?;
                 }
                 Decision::Resume(records) => {
-                    self.resume(records, files.take(), &mut inbox).await?;
-                    inbox.queue.keep(inbox.batcher.memory());
+                    self.resume(records, files.take()).await?;
+                    queue.keep(batcher.memory());
                 }
-                Decision::EndWindow => self.process(Vec::new(), &mut inbox).await?,
+                Decision::EndWindow => self.process(Vec::new()).await?,
                 Decision::Ask => self.shard.ask.notify_one(),
                 Decision::Reached(signal) => {
                     let is_last = matches!(signal, Signal::End(_)) && !self.shard.id.is_empty();
@@ -193,13 +157,13 @@ impl Lane {
                     }
                 }
                 Decision::Wait(until) => {
-                    let next = self.run.tasks.unless_stopped(inbox.queue.recv());
+                    let next = self.run.tasks.unless_stopped(queue.recv());
                     let next = match until {
                         Some(until) => timeout_at(until, next).await.ok(),
                         None => Some(next.await),
                     };
                     if let Some(item) = next {
-                        inbox.batcher.push(item?.ok_or(Stop::Stopped)?);
+                        batcher.push(item?.ok_or(Stop::Stopped)?);
                     }
                 }
             }
@@ -237,14 +201,12 @@ impl Lane {
         &mut self,
         records: Vec<UserRecord>,
         files: Option<ResumedFiles>,
-        inbox: &mut Inbox,
     ) -> Result<(), Stop> {
-        let checked = records.iter().filter(|it| !misfits::is_marked(it)).count();
-        self.files = files.as_ref().map(|files| files.plan.files(checked));
+        self.files = files.as_ref().map(|files| files.plan.files(records.len()));
         if records.is_empty() {
             self.close_plan();
         } else {
-            self.process(records, inbox).await?;
+            self.process(records).await?;
         }
         if let Some(files) = files {
             files.done.cancel();
@@ -254,13 +216,13 @@ impl Lane {
 
     /// Sends a batch until each record is delivered or dead-lettered. A batch without records ends the open window.
     #[tracing::instrument(name = "batch", skip_all, fields(pipe = self.run.source.pipe, shard = &*self.shard.id, records = records.len()))]
-    async fn process(&mut self, records: Vec<UserRecord>, inbox: &mut Inbox) -> Result<(), Stop> {
+    async fn process(&mut self, records: Vec<UserRecord>) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
         let needs_function = run.calls_function() || matches!(self.output, Output::Transform(..));
         let _counted = needs_function.then(|| run.report.batch());
         let steps = self.first_steps(records);
         // Only a lane that sends needs the memory of this large future.
-        Box::pin(Delivery::new(self, inbox, steps).run()).await?;
+        Box::pin(Delivery::new(self, steps).run()).await?;
         self.close_plan();
         Ok(())
     }
@@ -270,23 +232,6 @@ impl Lane {
             Output::Target => self.run.policy(),
             Output::Transform(..) => self.run.transform_policy(),
         }
-    }
-
-    fn evidence(&self) -> &Evidence {
-        match self.output {
-            Output::Target => &self.run.target_evidence,
-            Output::Transform(..) => &self.run.transform_evidence,
-        }
-    }
-
-    /// Keeps the evidence of a successful request that was not sent before `sent`.
-    fn note_success(&mut self, records: &[UserRecord], sent: Instant) {
-        let Some(last) = records.last() else { return };
-        let destination = self.run.outputs.target.destination(last);
-        self.evidence().note_success(sent, destination);
-        // The former copy gives its memory back first.
-        self.last_delivery = None;
-        self.last_delivery = LastDelivery::of(self, records);
     }
 
     /// Divides a batch into its first parts. A replay can mix records for the function with records that the function has transformed
@@ -501,7 +446,8 @@ impl Lane {
     }
 
     /// Notes that the target has taken records. Transformed records are not finished here, but by the next lane.
-    fn delivered(&self, records: &[UserRecord], is_in_order: bool) {
+    /// `sent` is the start of their attempt.
+    fn delivered(&self, records: &[UserRecord], is_in_order: bool, sent: Instant) {
         if records.is_empty() || !matches!(self.output, Output::Target) {
             return;
         }
@@ -509,7 +455,7 @@ impl Lane {
         let target = run.checkpoint_target();
         // The counts come first, because another task can store the position at any moment.
         run.delivered.fetch_add(records.len() as u64, Relaxed);
-        run.report.sent(records.len() as u64);
+        run.report.sent(records.len() as u64, sent);
         run.journal
             .ledger()
             .delivered(self.index, records, is_in_order, target);
@@ -555,6 +501,7 @@ async fn transform_batch(
                 break;
             }
         };
+        pieces.retain(|piece| is_wanted(record, piece.record.piece));
         feeder.renumber(record, &mut pieces);
         if pieces.len() != 1 {
             feeder.run.journal.ledger().replace(record, pieces.len());
@@ -563,6 +510,12 @@ async fn transform_batch(
     }
     feeder.feed(changed).await?;
     Ok(answer)
+}
+
+/// Whether the pipe delivers this piece of `record`. See [`UserRecord::wanted_pieces`].
+fn is_wanted(record: &UserRecord, piece: u32) -> bool {
+    let wanted = &record.wanted_pieces;
+    wanted.is_empty() || wanted.iter().any(|pieces| pieces.contains(&piece))
 }
 
 /// The name of new files. Names sort by time, and each plan gets another one.

@@ -152,15 +152,6 @@ impl Receiver {
         Some(self.take(next))
     }
 
-    /// Takes an item that is there already, unless the received records need twice the capacity of the queue.
-    pub(crate) fn try_recv(&mut self) -> Option<Item> {
-        if self.received >= self.room.bytes_max.saturating_mul(2) {
-            return None;
-        }
-        let next = self.items.try_recv().ok()?;
-        Some(self.take(next))
-    }
-
     fn take(&mut self, Queued { item, bytes }: Queued) -> Item {
         self.is_starved = false;
         self.received += bytes;

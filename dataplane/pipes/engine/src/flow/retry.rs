@@ -1,4 +1,4 @@
-//! Decides what to do with records that the target rejected. Pure.
+//! Decides what to do with records that the target rejected.
 //!
 //! As in AWS Lambda, a rejected batch is bisected until the record at fault is alone, and bisecting does not use up attempts:
 //! <https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html>
@@ -9,8 +9,7 @@ use std::time::Duration;
 use anabranch_crds::desired_pipe::RetryPolicy;
 use anabranch_domain::Backoff;
 use anabranch_pipes_records::{RejectedRecord, Rejection};
-
-use crate::flow::blame::Blame;
+use tokio::time::Instant;
 
 /// The pauses between the attempts of a batch. See [`with_jitter`].
 pub(crate) const RETRY_BACKOFF: Backoff =
@@ -30,7 +29,8 @@ pub(crate) struct Verdict {
     pub reason: String,
     /// Whether the request itself succeeded, and its response named the record.
     pub is_partial: bool,
-    pub blame: Blame,
+    /// When the last attempt has failed.
+    pub failed_at: Option<Instant>,
 }
 
 /// What a lane does next with a part.
@@ -57,18 +57,6 @@ pub(crate) struct Remainder<T> {
     pub delivered: Vec<T>,
     /// The steps, in the order in which to take them.
     pub steps: Vec<Step<T>>,
-}
-
-impl<T> Step<T> {
-    pub(crate) fn part(&self) -> &Part<T> {
-        let (Self::Send(part) | Self::Retry(part) | Self::DeadLetter(part, _)) = self;
-        part
-    }
-
-    pub(crate) fn part_mut(&mut self) -> &mut Part<T> {
-        let (Self::Send(part) | Self::Retry(part) | Self::DeadLetter(part, _)) = self;
-        part
-    }
 }
 
 impl<T> Part<T> {
@@ -186,7 +174,7 @@ impl Policy {
             rejections: self.count_rejection(before),
             reason,
             is_partial: scope == Scope::Record,
-            blame: Blame::Alleged,
+            failed_at: Some(Instant::now()),
         };
         // The end of a window has no records, and waits for the function as in AWS.
         let is_over = self.is_exhausted(verdict.rejections) && !records.is_empty();

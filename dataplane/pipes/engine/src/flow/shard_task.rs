@@ -12,18 +12,20 @@ use futures_util::StreamExt as _;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use crate::failed::discards::EarlierDiscards;
 use crate::flow::intake::Decoded;
 use crate::flow::lane::ShardHandle;
 use crate::flow::retry::RETRY_BACKOFF;
 use crate::flow::route::{Route, share};
 use crate::memory::budget::{Held, Share, Use, memory};
 use crate::mirror::hash_keys::CopyPlacement;
-use crate::mirror::read_failure;
 use crate::mirror::resent::ResentMembers;
+use crate::mirror::{read_failure, returned_copies};
 use crate::pipe::expiry::{Expiry, note_gap};
 use crate::pipe::run::Run;
 use crate::pipe::tasks::Stop;
 use crate::progress::ledger::ReadRecord;
+use crate::services::Reading;
 use crate::status::report::{Cause, Place};
 
 /// The memory of the user records that are handed over together. Decoding can make far more of one response.
@@ -47,6 +49,9 @@ pub(crate) struct ShardTask {
     pub(crate) resent: Option<ResentMembers>,
     /// Only for a mirror.
     pub(crate) placement: Option<CopyPlacement>,
+    /// The last [`anabranch_pipes_records::UserRecord::serial`] that was given out.
+    pub(crate) serial: u64,
+    pub(crate) discarded: EarlierDiscards,
 }
 
 /// How much of a response the lanes have got.
@@ -69,9 +74,9 @@ impl ShardTask {
     async fn read(&mut self) -> Result<Vec<ChildShard>, Stop> {
         let run = Arc::clone(&self.run);
         let shard = self.shard.clone();
-        let read = |from| {
-            run.services
-                .read(&run.source, &run.pipe().stream, &shard.id, from)
+        let read = |from| match run.report.returns_copies_until() {
+            Some(until) => returned_copies::read(&run, &shard.id, from, until),
+            None => run.read(&shard.id, from, Reading::Live),
         };
 
         if let Some(expiry) = &self.expiry
@@ -207,11 +212,15 @@ impl ShardTask {
     }
 
     /// Adds the user records of `record` to `found`, and counts those that it skips.
-    fn take_in(&self, mut record: Record, found: &mut Vec<Decoded>) {
-        if record.omitted_copies.is_some() {
+    fn take_in(&mut self, mut record: Record, found: &mut Vec<Decoded>) {
+        let skipped = &self.run.report.skipped;
+        // A range of discarded records must not span a record that only this reader knows to skip.
+        self.serial +=
+            u64::from(record.omitted_copies.is_some() || record.is_misrouted == Some(true));
+        if let Some(copies) = record.omitted_copies {
+            skipped.omitted.add(copies.unsigned_abs());
             return;
         }
-        let skipped = &self.run.report.skipped;
         if let Some(resent) = &self.resent {
             resent.remove(&mut record, skipped);
         }
@@ -225,10 +234,15 @@ impl ShardTask {
             let unreadable = intake.split(&self.shard.id, record, found, |_, _| filtered += 1);
             for decoded in &mut found[before..] {
                 decoded.record.hash_key.clone_from(&hash_key);
+                self.serial += 1;
+                decoded.record.serial = self.serial;
             }
             filtered += u64::from(intake.keeps_whole() && found.len() == before);
             self.run.report.filtered(filtered);
             skipped.unreadable.add(unreadable);
+            let is_discarded =
+                |decoded: &mut Decoded| !self.discarded.leaves_any(&mut decoded.record);
+            found.extract_if(before.., is_discarded).for_each(drop);
             return;
         }
         let members =

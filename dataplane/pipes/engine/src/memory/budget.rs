@@ -22,8 +22,6 @@ use tokio::time::timeout;
 const LIMIT_DIVISOR: usize = 4;
 /// However much blocked pipes hold, the pipes divide this part of the budget among them.
 const RESERVE_DIVISOR: usize = 4;
-/// The copies of delivered records may take this part of the budget.
-const REPEATS_DIVISOR: usize = 16;
 const BATCH_BYTES_MIN: usize = 256 << 10;
 /// The buffers of a subscription with a backlog, with those of the kernel.
 const SUBSCRIPTION_BYTES: usize = 256 << 10;
@@ -35,7 +33,6 @@ pub(crate) struct Budget {
     total: usize,
     used: AtomicUsize,
     subscriptions: AtomicUsize,
-    repeats: AtomicUsize,
     pipes: AtomicUsize,
     shares: Mutex<BTreeMap<String, Weak<Share>>>,
     freed: Notify,
@@ -67,8 +64,6 @@ pub(crate) enum Use {
     Response,
     Records,
     Subscription,
-    /// Copies of delivered records. No delivery frees them, so they do not count against their pipe, which would wait for good.
-    Repeat,
     /// A shard that waits for memory.
     Waiting,
 }
@@ -95,7 +90,6 @@ impl Budget {
             total,
             used: AtomicUsize::new(0),
             subscriptions: AtomicUsize::new(0),
-            repeats: AtomicUsize::new(0),
             pipes: AtomicUsize::new(0),
             shares: Mutex::default(),
             freed: Notify::new(),
@@ -168,13 +162,6 @@ impl Share {
         held
     }
 
-    /// Counts a copy of delivered records. `None` if the part of the budget for such copies is used up.
-    pub(crate) fn hold_for_repeat(self: &Arc<Self>, bytes: usize) -> Option<Held> {
-        let held = self.hold(Use::Repeat, bytes);
-        let budget = &self.budget;
-        (budget.repeats.load(Relaxed) <= budget.total / REPEATS_DIVISOR).then_some(held)
-    }
-
     /// Waits until the pipe may receive a response.
     pub(crate) async fn admit(self: &Arc<Self>, bytes: usize) -> Held {
         let budget = &self.budget;
@@ -239,7 +226,6 @@ impl Held {
             Use::Response => &[&share.responses, &budget.used],
             Use::Records => &[&share.records, &budget.used],
             Use::Subscription => &[&budget.subscriptions],
-            Use::Repeat => &[&budget.repeats, &budget.used],
             Use::Waiting => &[&share.waiting],
         };
         let before = std::mem::replace(&mut self.amount, amount);
@@ -340,19 +326,6 @@ mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
-
-    #[test]
-    fn the_copies_for_repeats_are_counted_and_bounded() {
-        let budget = Arc::new(Budget::new(16 * MIB));
-        let share = budget.share("one");
-        let room = share.room();
-        let held = share.hold_for_repeat(MIB).expect("the memory");
-        assert!(share.room() < room);
-        assert!(budget.share("other").hold_for_repeat(1).is_none());
-        drop(held);
-        assert_eq!(share.room(), room);
-        assert!(share.hold_for_repeat(MIB).is_some());
-    }
 
     /// What a pipe takes if it never sends anything.
     async fn fill(share: &Arc<Share>) -> Vec<Held> {

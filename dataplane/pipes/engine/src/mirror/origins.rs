@@ -18,6 +18,14 @@ impl Origins {
         *self.target.lock() = summary.origin_id;
     }
 
+    /// The origins for a reader from which the source leaves out nothing.
+    pub(crate) fn without_target(&self) -> Self {
+        Self {
+            source: Mutex::new(*self.source.lock()),
+            target: Mutex::default(),
+        }
+    }
+
     /// The ID with which the mirror names its target to the source. `None` if the source knows no such IDs. A missing target has
     /// the ID 0, and the source has no copies from it.
     pub(crate) fn mirror_target(&self) -> Option<i64> {

@@ -15,8 +15,8 @@ use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::failed::discards;
 use crate::failed::replays::Replays;
-use crate::flow::blame::Evidence;
 use crate::flow::intake::Intake;
 use crate::flow::retry::RETRY_BACKOFF;
 use crate::memory::budget::Budget;
@@ -24,25 +24,23 @@ use crate::mirror::creation::create_target;
 use crate::mirror::positions::carry_positions;
 use crate::mirror::quota::DescribeQuotas;
 use crate::mirror::standby_gate::StandbyGate;
-use crate::mirror::{SourceWatch, identify_target, read_failure};
+use crate::mirror::{SourceWatch, identify_target, read_failure, returned_copies};
 use crate::pipe::configured::ConfiguredPipe;
 use crate::pipe::run::{Run, within};
 use crate::pipe::shards::{Membership, OPEN_TIMEOUT, Shards};
 use crate::pipe::tasks::{Stop, Tasks};
-use crate::progress::journal::{Counter, Journal, Owner};
+use crate::progress::journal::{Counter, Journal, Owner, STORE_INTERVAL};
 use crate::progress::ledger::Ledger;
 use crate::progress::state::{PipeState, TOTALS};
-use crate::progress::stored::{PositionBuilder, ReplayOrder, source_key, stream_key};
+use crate::progress::stored::{PositionBuilder, ReplayOrder, input_key};
 use crate::services::{Outputs, Services};
 use crate::status::report::{Cause, PipeReport};
 use crate::worker::assignment::parse_start;
 
-/// How often changed positions are stored. After a crash, at most this much is sent again.
-const STORE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a target that stores checkpoints is asked whether it still has them.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
-/// How often a channel checks whether it still has its table. The response of a catalog lists all snapshots.
-const TABLE_INTERVAL: Duration = Duration::from_secs(20);
+/// How often a pipe checks whether its target stream or table still exists. The response of a catalog lists all snapshots.
+const EXISTENCE_INTERVAL: Duration = Duration::from_secs(20);
 /// How long a stop waits for batches that are being sent.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// A start that takes longer is reported.
@@ -211,6 +209,9 @@ impl PipeTask {
         if let Some(source) = &pipe.source {
             create_target(&run, &input.summary).await?;
             identify_target(&run, &input.summary).await?;
+            returned_copies::decide(&run)
+                .await
+                .map_err(|error| read_failure(pipe, error))?;
             let quota = self.quotas.of(source);
             tasks.spawn(SourceWatch::new(&run, quota, input.summary.clone(), &start).run());
             if run.source.origin_id.is_some() {
@@ -232,8 +233,13 @@ impl PipeTask {
         if run.checkpoint_target().is_some() {
             tasks.spawn(watch_target(Arc::clone(&run)));
         }
-        if is_owner && pipe.channel_revision.is_some() && matches!(pipe.target, Spec::Iceberg(_)) {
-            tasks.spawn(watch_table(Arc::clone(&run)));
+        let can_vanish = match pipe.target {
+            Spec::Iceberg(_) => pipe.channel_revision.is_some(),
+            Spec::Stream(_) => pipe.source.is_none(),
+            _ => false,
+        };
+        if is_owner && can_vanish {
+            tasks.spawn(watch_existence(Arc::clone(&run)));
         }
         if is_owner {
             let replays = Replays {
@@ -242,6 +248,7 @@ impl PipeTask {
                 state: self.state.clone(),
                 orders: self.replay.clone(),
             };
+            tasks.spawn(discards::keep_up(Arc::clone(&run), self.state.clone()));
             tasks.spawn(replays.run(Arc::clone(&run)));
         }
         Ok(Started { run, shards })
@@ -253,7 +260,7 @@ impl PipeTask {
             let summary = self.services.summary(&pipe.stream).await?;
             return Ok(Input {
                 services: Arc::clone(&self.services),
-                key: stream_key(&pipe.stream, &summary),
+                key: input_key(pipe, &summary),
                 summary,
             });
         };
@@ -269,7 +276,7 @@ impl PipeTask {
             .map_err(Stop::Problem)?;
         Ok(Input {
             services,
-            key: source_key(source, &summary),
+            key: input_key(pipe, &summary),
             summary,
         })
     }
@@ -292,7 +299,8 @@ impl PipeTask {
         journal: Arc<Journal>,
         tasks: &Arc<Tasks>,
     ) -> Result<Arc<Run>, Stop> {
-        let outputs = within(OPEN_TIMEOUT, self.open_outputs(&journal))
+        let source = Source::new(&self.configured.pipe, &input.summary);
+        let outputs = within(OPEN_TIMEOUT, self.open_outputs(&source, &journal))
             .await
             .map_err(|error| {
                 self.report.starts.failed(&self.configured, &error);
@@ -302,7 +310,7 @@ impl PipeTask {
         let intake = Intake::new(&self.configured.pipe, capabilities.unit);
         Ok(Arc::new(Run {
             configured: Arc::clone(&self.configured),
-            source: Source::new(&self.configured.pipe, &input.summary),
+            source,
             services: Arc::clone(&input.services),
             budget: Arc::clone(&self.budget),
             report: Arc::clone(&self.report),
@@ -314,14 +322,15 @@ impl PipeTask {
             kind: RunKind::Live,
             delivered: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
-            target_evidence: Evidence::default(),
-            transform_evidence: Evidence::default(),
-            sample: None.into(),
             standby_gate: StandbyGate::default(),
         }))
     }
 
-    async fn open_outputs(&self, journal: &Arc<Journal>) -> Result<Outputs, DeliveryError> {
+    async fn open_outputs(
+        &self,
+        source: &Source,
+        journal: &Arc<Journal>,
+    ) -> Result<Outputs, DeliveryError> {
         let configured = &self.configured;
         let outputs = self.services.open(configured, journal.clone()).await?;
         if self
@@ -336,7 +345,7 @@ impl PipeTask {
         if configured.pipe.channel_revision.is_some() && !has_started {
             self.services.check_buckets(configured).await?;
         }
-        outputs.target.prepare(has_started).await?;
+        outputs.target.prepare(source, has_started).await?;
         Ok(outputs)
     }
 }
@@ -370,7 +379,9 @@ async fn store_positions(run: Arc<Run>) -> Result<(), Stop> {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         run.tasks.unless_stopped(ticks.tick()).await?;
+        let floor = run.report.letters.floor();
         run.journal.flush().await?;
+        run.report.letters.note_stored(floor);
     }
 }
 
@@ -386,11 +397,11 @@ async fn watch_target(run: Arc<Run>) -> Result<(), Stop> {
     }
 }
 
-/// Reports that the table of a channel is gone or cannot be read, which its next batch would notice only minutes later.
-async fn watch_table(run: Arc<Run>) -> Result<(), Stop> {
+/// Reports that the target stream or the table of a channel is gone, which the next batch might notice only much later.
+async fn watch_existence(run: Arc<Run>) -> Result<(), Stop> {
     let place = run.report.new_place();
     loop {
-        run.tasks.unless_stopped(sleep(TABLE_INTERVAL)).await?;
+        run.tasks.unless_stopped(sleep(EXISTENCE_INTERVAL)).await?;
         let mut backoff = RETRY_BACKOFF;
         let ask = || within(run.capabilities.timeout, run.outputs.target.refresh());
         while let Err(error) = run.tasks.unless_stopped(ask()).await? {

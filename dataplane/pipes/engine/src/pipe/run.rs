@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use anabranch_client::Position;
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::Backoff;
@@ -13,12 +14,11 @@ use anabranch_pipe_api::pipe_state::RecordId;
 use anabranch_pipes_records::{
     Batch, Capabilities, Confirmation, DeliveryError, RunKind, Source, UserRecord,
 };
-use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use crate::failed::dead_letters::{Failure, Stage};
-use crate::flow::blame::{Evidence, undecided};
+use crate::failed::discards::{self, RANGES_MAX};
 use crate::flow::intake::Intake;
 use crate::flow::retry::{FailureCondition, Part, Policy, RETRY_BACKOFF, Verdict, with_jitter};
 use crate::memory::budget::Budget;
@@ -26,7 +26,7 @@ use crate::mirror::standby_gate::StandbyGate;
 use crate::pipe::configured::ConfiguredPipe;
 use crate::pipe::tasks::{Stop, Tasks};
 use crate::progress::journal::Journal;
-use crate::services::{Outputs, Services};
+use crate::services::{Outputs, Reading, Services, ShardEvents};
 use crate::status::report::{Cause, PipeReport, Place};
 
 /// How long the destination may take for each started MiB of a dead letter.
@@ -52,10 +52,6 @@ pub(crate) struct Run {
     pub(crate) kind: RunKind,
     pub(crate) delivered: AtomicU64,
     pub(crate) given_up: AtomicU64,
-    pub(crate) target_evidence: Evidence,
-    pub(crate) transform_evidence: Evidence,
-    /// The last record that has passed the check of the target. Kept only if the pipe discards.
-    pub(crate) sample: Mutex<Option<UserRecord>>,
     /// Closes only for a mirror of another Anabranch.
     pub(crate) standby_gate: StandbyGate,
 }
@@ -76,9 +72,17 @@ impl Run {
             && self.kind == RunKind::Live
     }
 
-    /// Whether records that use up their attempts are lost.
-    pub(crate) fn discards(&self) -> bool {
-        self.outputs.dead_letters.is_none() && self.pipe().retry.attempts_max.is_some()
+    pub(crate) fn read(&self, shard: &str, from: Position, reading: Reading) -> ShardEvents {
+        self.services.read(&self.source, shard, from, reading)
+    }
+
+    /// Whether the limits of `retry` are suspended, because the pipe could not remember more discarded records.
+    fn lacks_room(&self) -> bool {
+        let retry = self.pipe().retry;
+        self.kind == RunKind::Live
+            && self.outputs.dead_letters.is_none()
+            && (retry.attempts_max.is_some() || retry.age_max.is_some())
+            && self.report.totals.lock().discarded_ranges() >= RANGES_MAX
     }
 
     pub(crate) fn calls_function(&self) -> bool {
@@ -109,6 +113,9 @@ impl Run {
         retry.bisect = true;
         if self.kind == RunKind::Replay {
             retry.attempts_max = Some(retry.attempts_max.unwrap_or(0));
+            retry.age_max = None;
+        } else if self.lacks_room() {
+            retry.attempts_max = None;
             retry.age_max = None;
         }
         Policy {
@@ -182,19 +189,19 @@ impl Run {
         error: &DeliveryError,
         backoff: &mut Backoff,
     ) -> Result<(), Stop> {
-        let reason = match error {
-            DeliveryError::Unexplained { .. } => {
-                undecided(&error.to_string(), &record.sequence_number)
-            }
-            _ => error.to_string(),
-        };
         self.report
-            .trouble_at(place, cause_of(error)?, &reason, record);
+            .trouble_at(place, cause_of(error)?, &error.to_string(), record);
         self.pause(backoff).await
     }
 
     pub(crate) fn blocked(&self, place: Place, record: RecordId, reason: &str) {
-        self.report.trouble(place, Cause::Record(record), reason);
+        let advice = if self.lacks_room() {
+            " (the list of discarded records is full: discard or replay them)"
+        } else {
+            ""
+        };
+        let problem = format!("{reason}{advice}");
+        self.report.trouble(place, Cause::Record(record), &problem);
     }
 
     /// Retries until the destination takes a dead letter, and returns its time. `None` if the pipe has no destination, or if a user
@@ -258,7 +265,8 @@ impl Run {
             if let Some(time) = written.await? {
                 self.report.totals.lock().add_letter(time, count);
             } else {
-                self.report.totals.lock().records().discarded += count;
+                let now = self.services.now();
+                discards::remember(&self.journal, &self.report, now, records, &verdict.reason)?;
             }
 
             if self.outputs.dead_letters.is_some() && self.checkpoint_target().is_some() {

@@ -12,6 +12,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
+use crate::failed::discards::EarlierDiscards;
 use crate::flow::lane::ShardHandle;
 use crate::flow::route::{FileLane, Route};
 use crate::flow::shard_task::ShardTask;
@@ -65,6 +66,8 @@ pub(crate) struct Shards {
     files: Option<FileLane>,
     /// Only a mirror adds to them.
     sightings: Arc<Sightings>,
+    /// Those of the shards that have not started.
+    discarded: BTreeMap<Text, EarlierDiscards>,
     /// The task of a shard sends its ID when it has finished the shard.
     ended_sender: mpsc::UnboundedSender<Text>,
     ended: mpsc::UnboundedReceiver<Text>,
@@ -104,6 +107,7 @@ impl Shards {
             polls: false,
             files: None,
             sightings: Arc::default(),
+            discarded: BTreeMap::new(),
             ended_sender,
             ended,
         }
@@ -112,6 +116,8 @@ impl Shards {
     /// Continues where the last workers have stopped.
     pub(crate) async fn resume(&mut self) -> Result<(), Stop> {
         let progress = self.state.progress(&self.builder.pipe).await?;
+        self.discarded =
+            EarlierDiscards::load(&self.run, &self.state, &self.builder.stream).await?;
         let listed = self.list().await?;
         let has_positions = !progress.positions.is_empty();
         let opened = progress
@@ -425,7 +431,7 @@ impl Shards {
     }
 
     /// Starts the tasks that read the shards.
-    fn read(&self, ready: Vec<Ready>) {
+    fn read(&mut self, ready: Vec<Ready>) {
         let run = &self.run;
         for ready in ready {
             let files = self.files.as_ref();
@@ -438,6 +444,8 @@ impl Shards {
                 expiry: ready.expiry,
                 resent: ready.resent,
                 placement: ready.placement,
+                serial: 0,
+                discarded: self.discarded.remove(&id).unwrap_or_default(),
                 place: run.report.new_place(),
             };
             let ended = self.ended_sender.clone();

@@ -32,6 +32,8 @@ use crate::progress::stored::Plan;
 use crate::status::report::PipeReport;
 use crate::worker::assignment::LOST_AFTER;
 
+/// How often changed positions are stored. After a crash, at most this much is sent again.
+pub(crate) const STORE_INTERVAL: Duration = Duration::from_secs(1);
 const BACKOFF: Duration = Duration::from_millis(250);
 
 /// The right to write the entries of a pipe.
@@ -258,6 +260,10 @@ impl Journal {
     fn witness_entries(&self) -> PipeEntries {
         let witnesses = json!(*self.counter.report.witnesses.lock());
         PipeEntries::from([(self.key(WITNESSES, ""), witnesses)])
+    }
+
+    pub(crate) fn generation(&self) -> u64 {
+        self.owner.lease.generation
     }
 
     /// Whether other workers run other shards of the pipe.

@@ -1,18 +1,19 @@
 //! Keeps all that a pipe stores about its progress, and knows what has changed since the last write. Pure.
 //!
 //! **Invariant:** the changes of one moment are stored in one write. So the stored positions and the stored plan always fit, and
-//! each delivered or expired record is in the stored counts once.
+//! each delivered or expired record is in the stored counts once. No stored position passes a discarded record without its range.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use anabranch_domain::SequenceNumber;
-use anabranch_pipe_api::pipe_state::{FILES, PipeEntries};
+use anabranch_pipe_api::pipe_state::{DISCARDED, FILES, PipeEntries};
 use anabranch_pipes_records::{Checkpoint, RunKind, UserRecord};
 use anabranch_wire::Text;
 use anabranch_wire::lease::Lease as ShardPosition;
 use serde_json::{Value, json};
 
+use crate::failed::discards::{Discard, OpenRange};
 use crate::progress::shard::Progress;
 use crate::progress::stored::{
     Confirmed, LaneMarks, Plan, PositionBuilder, ShareTotals, StoredPosition, UnconfirmedBatch,
@@ -70,6 +71,8 @@ struct ShardLedger {
     counts_by_ordinals: bool,
     /// The ordinals that are counted as expired. The ranges do not overlap.
     expired: Vec<Range<u64>>,
+    /// The range that the next discarded record may join.
+    discarding: Option<OpenRange>,
     is_ended: bool,
     /// The ordinal of the next record. Ordinals count the records of a shard without gaps.
     next_ordinal: Option<u64>,
@@ -201,6 +204,7 @@ impl Ledger {
             unconfirmed,
             counts_by_ordinals: without_gaps.is_some(),
             expired: stored.map(|it| it.expired.clone()).unwrap_or_default(),
+            discarding: None,
             is_ended: false,
             changed: None,
         };
@@ -284,6 +288,21 @@ impl Ledger {
         });
     }
 
+    /// Adds a record to the ranges of discarded records, before it is finished. Returns whether it begins a range.
+    pub(crate) fn discard(&mut self, record: &UserRecord, discard: &Discard<'_>) -> bool {
+        let Some(shard) = self.shards.get_mut(&record.shard) else {
+            return false;
+        };
+        let open = shard.discarding.take();
+        let extended = open.and_then(|open| open.extended(record, discard));
+        let is_new = extended.is_none();
+        let open = extended.unwrap_or_else(|| OpenRange::new(&self.builder, record, discard));
+        let (key, range) = (open.key.clone(), json!(open.range));
+        shard.discarding = Some(open);
+        self.set(key, range);
+        is_new
+    }
+
     /// Notes that the target has taken records of a lane. They are `is_in_order` if no record before them is left in the lane.
     /// `target` is set if the target stores checkpoints.
     pub(crate) fn delivered(
@@ -338,7 +357,8 @@ impl Ledger {
             if must_store {
                 self.change(&last.shard, |shard| shard.counts_by_ordinals = true);
             }
-            return must_store;
+            // A discarded part leaves no gap in the ordinals, and the checkpoint of the target passes it.
+            return must_store || self.entries.keys().any(|key| key.starts_with(DISCARDED));
         }
         self.change(&last.shard, |shard| {
             shard.counts_by_ordinals = false;
@@ -452,9 +472,9 @@ impl Ledger {
         let mut total = 0;
         let mut is_complete = true;
         for (key, entry) in others {
-            if total > STATE_BYTES_MAX {
-                is_complete = entry.version > needed;
-                break;
+            if total > STATE_BYTES_MAX && !key.starts_with(DISCARDED) {
+                is_complete &= entry.version > needed;
+                continue;
             }
             total += entry.bytes;
             entries.insert(key.clone(), entry.value.clone());

@@ -13,7 +13,7 @@ use anabranch_pipe_api::dead_letters::{HANDLED_BEFORE, Handled};
 use anabranch_pipe_api::failover::{PIPE_ROLES, Role, SOURCE_CONSUMERS};
 pub(crate) use anabranch_pipe_api::pipe_state::TOTALS;
 use anabranch_pipe_api::pipe_state::{
-    COLUMNS, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
+    COLUMNS, DISCARDED, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
     ListPipeStateInput, ListPipeStateOutput, PAUSED, PIPE_POSITIONS, PipeEntries, PipeLease,
     REPLAYS, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput, WritePipeStateOutput,
 };
@@ -309,8 +309,8 @@ impl PipeState {
         }
 
         if before.is_none() {
-            // Release 0.3 leaves the counts and the witnesses of a pipe that it removes.
-            entries.extend(self.without(pipe, &[TOTALS]).await?);
+            // Earlier releases leave the counts, the discarded records and the witnesses of a pipe that they remove.
+            entries.extend(self.without(pipe, &[TOTALS, DISCARDED]).await?);
             entries.insert(key(WITNESSES), Value::Null);
             entries.extend(Handled::of_new_pipe(now).entries(pipe));
         }
@@ -463,7 +463,7 @@ impl PipeState {
         // Its workers may have added a position since the list. Without a lease, they add no more.
         let no_lease = PipeEntries::from([(format!("{LEASES}{pipe}"), Value::Null)]);
         let mut left = self.without_progress(pipe).await?;
-        left.extend(self.without(pipe, &[TOTALS]).await?);
+        left.extend(self.without(pipe, &[TOTALS, DISCARDED]).await?);
         self.store.write(no_lease, left).await.map(drop)
     }
 
@@ -534,6 +534,13 @@ impl PipeState {
         let entries = self.store.list(vec![format!("{TOTALS}{pipe}/")]).await?;
         let mut state = SharedState::of(entries);
         Ok(state.totals.remove(pipe).unwrap_or_default())
+    }
+
+    /// The marks of the dead letters that are replayed or discarded.
+    pub(crate) async fn handled(&self, pipe: &str) -> Result<Handled, String> {
+        let listing = self.store.list(vec![format!("{HANDLED}{pipe}")]);
+        let entries = listing.await.map_err(|error| error.to_string())?;
+        Handled::of(pipe, &entries).map_err(|error| error.to_string())
     }
 
     pub(crate) async fn replay_history(&self, pipe: &str) -> Result<History, CallError> {

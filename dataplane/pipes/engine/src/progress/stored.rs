@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::ShardId;
 pub(crate) use anabranch_pipe_api::dead_letters::ReplayOrder;
@@ -229,6 +230,18 @@ pub(crate) struct ShareTotals {
     /// The number of dead letters, and the time of the last one in milliseconds since 1970.
     pub letters: u64,
     pub last_letter: i64,
+    /// The discarded records that were put into ranges. Release 0.5 has discarded the others.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub remembered: u64,
+    /// The ranges of discarded records that were added, and those that were removed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub added_ranges: u64,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub removed_ranges: u64,
+}
+
+fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
 }
 
 impl ShareTotals {
@@ -248,6 +261,9 @@ impl ShareTotals {
         self.replayed = self.replayed.max(other.replayed);
         self.letters = self.letters.max(other.letters);
         self.last_letter = self.last_letter.max(other.last_letter);
+        self.remembered = self.remembered.max(other.remembered);
+        self.added_ranges = self.added_ranges.max(other.added_ranges);
+        self.removed_ranges = self.removed_ranges.max(other.removed_ranges);
     }
 }
 
@@ -324,6 +340,14 @@ pub(crate) fn stream_key(name: &str, summary: &StreamDescriptionSummary) -> Stri
     let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
     let created = summary.stream_creation_timestamp.as_millis() / 1000;
     format!("{account}:{name}:{created}")
+}
+
+/// The value of [`PositionBuilder::stream`] for the stream that `pipe` reads.
+pub(crate) fn input_key(pipe: &DesiredPipe, summary: &StreamDescriptionSummary) -> String {
+    match &pipe.source {
+        Some(source) => source_key(source, summary),
+        None => stream_key(&pipe.stream, summary),
+    }
 }
 
 impl PositionBuilder {

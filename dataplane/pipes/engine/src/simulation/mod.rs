@@ -6,7 +6,7 @@
 //!
 //! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
 
-mod blame;
+mod failures;
 mod mirrors;
 mod replays;
 mod stories;
@@ -202,8 +202,8 @@ impl Simulation {
         let state = PipeState {
             store: link.clone(),
         };
-        // A pipe that discards needs the memory to read past its bad records.
-        let has_memory = fastrand::bool() || self.world.facts().received.discards;
+        // In a story about one error, a shard that waits must leave memory for the others.
+        let has_memory = fastrand::bool() || self.world.facts().received.error.is_some();
         let budget = Budget::new(if has_memory { 1 << 30 } else { 2_000 });
         let worker = Worker::with(group.to_owned(), id.clone(), pipes, state, link, budget);
         self.reports.push(worker.reports());
@@ -342,6 +342,10 @@ impl Simulation {
                 Fate::Good => good.extend([id]),
                 Fate::Doubled => good.extend([id, id + 1]),
                 Fate::FailsCheck | Fate::FailsSend | Fate::FailsTransform => bad.extend([id]),
+                Fate::DoubledWithBadHalf => {
+                    good.insert(id);
+                    bad.insert(id + 1);
+                }
                 Fate::Filtered | Fate::Dropped => {}
             }
         }

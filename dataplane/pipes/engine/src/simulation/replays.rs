@@ -1,6 +1,7 @@
-//! Replays of dead letters from many generations of shards, while workers are killed and the database fails over.
+//! Replays of dead letters and discarded records from many generations of shards, while workers are killed and the database fails over.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde_json::json;
@@ -14,14 +15,30 @@ impl Simulation {
     /// Returns the number of writes before the replay.
     async fn fail_and_repair(&mut self) -> Result<usize, String> {
         (0..2).for_each(|_| self.start_worker());
-        let fates = [Fate::FailsCheck, Fate::FailsSend, Fate::FailsTransform];
-        let fates = &fates[..if self.world.scenario.transforms { 3 } else { 2 }];
+        let discards = self.world.facts().received.discards;
+        let mut fates = vec![Fate::FailsCheck, Fate::FailsSend];
+        if self.world.scenario.transforms {
+            fates.push(Fate::FailsTransform);
+        }
+        if discards {
+            // A range must leave out the delivered records between the discarded ones.
+            fates.extend([Fate::Good, Fate::Filtered]);
+            if self.world.scenario.transforms && self.world.scenario.kind != Kind::Http {
+                fates.push(Fate::DoubledWithBadHalf);
+            }
+        }
+        self.world.facts().has_faults = discards;
         for _ in 0..60 {
-            self.put_record(fastrand::u32(..KEYS), fastrand::choice(fates).copied());
+            self.put_record(fastrand::u32(..KEYS), fastrand::choice(&fates).copied());
             if chance(100) {
                 self.world.reshard(fastrand::u32(1..KEYS));
             }
+            if discards && chance(50) {
+                sleep(up_to(20_000)).await;
+                self.restart_workers();
+            }
         }
+        self.world.facts().has_faults = false;
         self.settle(Self::check_positions).await?;
         let received = &mut self.world.facts().received;
         received.is_repaired = true;
@@ -39,7 +56,13 @@ impl Simulation {
         let all = self.delivered();
         let count = all.iter().collect::<BTreeSet<_>>().len();
         let is_once = all.len() == count || self.world.scenario.kind == Kind::Function;
-        let is_done = order["result"].is_object() && count == self.put.len() && is_once;
+        let documents = self.put.iter().map(|it| match it.fate {
+            Fate::Filtered => 0,
+            Fate::DoubledWithBadHalf => 2,
+            _ => 1,
+        });
+        let expected: usize = documents.sum();
+        let is_done = order["result"].is_object() && count == expected && is_once;
         let problem = || format!("{count} documents in {} deliveries: {order}", all.len());
         is_done.then_some(()).ok_or_else(problem)
     }
@@ -70,14 +93,26 @@ impl Simulation {
         }
         sleep(Duration::from_secs(30)).await;
         self.check_replay()?;
+        if self.world.facts().received.discards {
+            // The replayed records follow the delivered ones, so only their own order counts.
+            self.world.facts().received.writes.drain(..before);
+        }
         self.check_order()
     }
 }
 
 #[test]
 fn a_replay_delivers_each_dead_letter_in_the_order_of_its_key() {
+    replay_with_seeds(if is_nightly() { 1..=200 } else { 1..=5 }, false);
+}
+
+#[test]
+fn a_replay_delivers_each_discarded_record_once() {
+    replay_with_seeds(if is_nightly() { 1..=200 } else { 1..=20 }, true);
+}
+
+fn replay_with_seeds(seeds: RangeInclusive<u64>, discards: bool) {
     let mut failures = BTreeMap::new();
-    let seeds = if is_nightly() { 1..=200 } else { 1..=5 };
     for seed in seeds.filter(|seed| Scenario::of(*seed).kind != Kind::Windows) {
         let result = in_paused_time(seed, async {
             let scenario = Scenario {
@@ -85,7 +120,9 @@ fn a_replay_delivers_each_dead_letter_in_the_order_of_its_key() {
                 is_mixed: false,
                 ..Scenario::of(seed)
             };
-            let result = Simulation::new(scenario).replay().await;
+            let mut simulation = Simulation::new(scenario);
+            simulation.world.facts().received.discards = discards;
+            let result = simulation.replay().await;
             result.map_err(|problem| format!("{scenario:?}: {problem}"))
         });
         failures.extend(result.err().map(|it| (seed, it)));

@@ -43,6 +43,8 @@ pub(super) enum Fate {
     FailsTransform,
     Dropped,
     Doubled,
+    /// The transformation makes two documents of it, and the target rejects the second one.
+    DoubledWithBadHalf,
 }
 
 fn document(record: &UserRecord) -> Document {
@@ -62,10 +64,8 @@ pub(super) struct Received {
     pub(super) error: Option<DeliveryError>,
     /// How many of the next requests get that answer, whatever their documents are.
     pub(super) failing_requests: u32,
-    /// The IDs in the requests that the target has accepted, with repeats and dry runs.
-    pub(super) accepted: Vec<u32>,
-    /// Whether the target confirms the documents that it knows, even while it fails for all others.
-    pub(super) confirms_repeats: bool,
+    /// The IDs in each request, whatever its answer was.
+    pub(super) requests: Vec<Vec<u32>>,
     /// Whether the pipe has no destination for dead letters.
     pub(super) discards: bool,
     /// The error of the destination for dead letters.
@@ -86,14 +86,9 @@ pub(super) struct Write {
 
 impl Received {
     fn error_for(&mut self, all: &[Document], bad: &[RejectedRecord]) -> Option<DeliveryError> {
-        if self.confirms_repeats && all.iter().all(|it| self.accepted.contains(&it.id)) {
-            return None;
-        }
+        self.requests.push(all.iter().map(|it| it.id).collect());
         let fails = self.failing_requests > 0 || !bad.is_empty();
         self.failing_requests = self.failing_requests.saturating_sub(1);
-        if !fails {
-            self.accepted.extend(all.iter().map(|it| it.id));
-        }
         self.error.clone().filter(|_| fails)
     }
 
@@ -242,10 +237,6 @@ impl Target for Simulated {
             unit,
             confirmation,
             timeout: Duration::from_secs(20),
-            has_dry_run: matches!(
-                self.world.scenario.kind,
-                Kind::Database | Kind::Files | Kind::Windows
-            ),
             ..Capabilities::DEFAULT
         }
     }
@@ -307,12 +298,6 @@ impl Target for Simulated {
         let shard = shards.entry(batch.shard_key.to_owned()).or_default();
         shard.checkpoint = batch.end();
         Ok(())
-    }
-
-    async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let documents: Vec<_> = batch.records.iter().map(document).collect();
-        self.call(|_| ()).await?;
-        self.judge(&documents).1
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
@@ -377,6 +362,11 @@ impl Transform for Simulated {
                     let id = first.id + 1;
                     let both = format!("{}\n{}", json!(first), json!(Document { id, ..first }));
                     Transformed::Data(Blob::from(both.into_bytes()))
+                }
+                Fate::DoubledWithBadHalf => {
+                    let [good, bad] = [(first.id, Fate::Good), (first.id + 1, Fate::FailsSend)]
+                        .map(|(id, fate)| json!(Document { id, fate, ..first }));
+                    Transformed::Data(Blob::from(format!("{good}\n{bad}").into_bytes()))
                 }
                 _ => Transformed::Data(record.data.clone()),
             }

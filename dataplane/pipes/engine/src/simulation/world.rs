@@ -29,7 +29,7 @@ use crate::mirror::source_reader::read_until;
 use crate::mirror::witnesses::Witness;
 use crate::pipe::configured::ConfiguredPipe;
 use crate::progress::state::StateStore;
-use crate::services::{Outputs, Services, ShardEvents};
+use crate::services::{Outputs, Reading, Services, ShardEvents};
 
 /// Partition keys are the numbers below this one, and are their own hash keys.
 pub(super) const KEYS: u32 = 12;
@@ -482,7 +482,7 @@ impl Services for Link {
         Ok(Position::TrimHorizon)
     }
 
-    fn read(&self, _: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
+    fn read(&self, _: &Source, shard: &str, from: Position, _: Reading) -> ShardEvents {
         if self.world.scenario.is_mirror {
             return self.read_source(shard_index(shard), &from);
         }

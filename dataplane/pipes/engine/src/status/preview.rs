@@ -1,6 +1,7 @@
 //! Says what a pipe would do with the first records of its stream. Changes nothing: a function that transforms records is called,
 //! and everything else is only checked.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -13,9 +14,10 @@ use anabranch_client::{
 };
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
-use anabranch_pipe_api::pipe_state::{COLUMNS, single_line};
+use anabranch_pipe_api::pipe_state::{COLUMNS, LEASES, single_line};
 use anabranch_pipes_records::{
-    Batch, DeliveryError, FilterVerdict, Source, Target, Transform, Transformed,
+    Batch, Checkpoint, DeliveryError, FilterVerdict, Origin, Source, Target, Transform,
+    Transformed, UserRecord,
 };
 use anabranch_pipes_targets::{
     Environment, ShardStates, SourceClient, StoredEntry, source_problem,
@@ -34,6 +36,7 @@ use crate::mirror::settings::{Settings, differences};
 use crate::pipe::configured::ConfiguredPipe;
 use crate::pipe::open::{open_target, open_transform};
 use crate::progress::state::PipeState;
+use crate::progress::stored::{StoredPosition, input_key};
 use crate::worker::assignment::parse_start;
 
 /// How long the function of a transformation may take to start.
@@ -72,6 +75,8 @@ pub enum Preview {
     Sent(String),
     /// The target would reject the record, for this reason.
     Refused(String),
+    /// The pipe will not read the record again, and the target has a row with its key.
+    Passed,
 }
 
 impl fmt::Display for Preview {
@@ -84,6 +89,7 @@ impl fmt::Display for Preview {
             Self::Blank => f.write_str("skipped: it is empty"),
             Self::Dropped => f.write_str("dropped by the function"),
             Self::Sent(effect) => write!(f, "would {effect}"),
+            Self::Passed => f.write_str("skipped: the pipe has already passed it, and the target has its key"),
             Self::Refused(reason) => write!(f, "rejected: {reason}"),
         }
     }
@@ -157,6 +163,7 @@ async fn preview_with_secrets(
         transform: open_transform(configured, environment),
         calls_function: matches!(pipe.target, Spec::Function(_)),
         source: Source::new(pipe, &summary),
+        positions: stored_positions(&states.state, pipe, &summary).await,
     };
 
     // New records are not waited for.
@@ -194,6 +201,26 @@ async fn preview_with_secrets(
     let warning = "a pipe that has run keeps its inferred columns, which were not checked: that needs anabranch:ListPipeState";
     warnings.extend(states.is_denied.load(Relaxed).then(|| warning.to_owned()));
     Ok(warnings)
+}
+
+/// Where the pipe of this name would continue with the manifest, by shard. It is empty if the user may not read the state.
+async fn stored_positions(
+    state: &PipeState,
+    pipe: &DesiredPipe,
+    summary: &StreamDescriptionSummary,
+) -> BTreeMap<String, StoredPosition> {
+    let lease = state.entry(&format!("{LEASES}{}", pipe.name)).await;
+    // Another `from` moves the pipe.
+    if !matches!(lease, Ok(Some(lease)) if lease["from"] == pipe.from) {
+        return BTreeMap::new();
+    }
+    let prefix = format!("{}:", input_key(pipe, summary));
+    let stored = state.progress(&pipe.name).await.unwrap_or_default();
+    let positions = stored.positions.into_iter().filter_map(|stored| {
+        let shard = stored.position.key.strip_prefix(&prefix)?;
+        Some((shard.to_owned(), stored))
+    });
+    positions.collect()
 }
 
 /// The clients of the server with the stream that the pipe reads. See [`SourceClient`].
@@ -352,9 +379,19 @@ struct PipePreview {
     transform: Option<Arc<dyn Transform>>,
     calls_function: bool,
     source: Source,
+    positions: BTreeMap<String, StoredPosition>,
 }
 
 impl PipePreview {
+    fn has_passed(&self, record: &UserRecord) -> bool {
+        self.positions
+            .get(record.shard.as_str())
+            .is_some_and(|stored| {
+                let position = stored.sequence_number().map(Checkpoint::after);
+                stored.is_ended() || position.is_some_and(|position| position.covers(record))
+            })
+    }
+
     /// Passes each document of `record` to `show`, with what would happen to it.
     async fn show(
         &self,
@@ -481,10 +518,14 @@ impl PipePreview {
             });
         }
 
-        let batch = Batch::of(&self.source, &checked);
+        let mut batch = Batch::of(&self.source, &checked);
+        if self.has_passed(&checked[0]) {
+            batch.origin = Origin::Resumed;
+        }
         let limit = self.target.capabilities().timeout;
         match timeout(limit, self.target.preview(&batch)).await {
             Ok(Ok(effect)) => Ok(Preview::Sent(effect)),
+            Ok(Err(DeliveryError::Superseded)) => Ok(Preview::Passed),
             Ok(Err(DeliveryError::Record(rejection))) => {
                 Ok(Preview::Refused(rejection.reason().into()))
             }

@@ -82,6 +82,10 @@ struct Facts {
     unmapped_by_target: UnmappedSummary,
     /// Records that the target has taken.
     sent: u64,
+    /// The pipe has sent a request at this time or later that has succeeded, in any worker.
+    delivered_at: Option<Instant>,
+    /// When the counts of the other workers were last read.
+    totals_read: Option<Instant>,
     /// Records that were dead-lettered or discarded.
     given_up: u64,
     recent_rejections: RecentRejections,
@@ -178,6 +182,8 @@ pub(crate) const WAITING_FOR_SOURCE: &str = "waiting for the source";
 const TROUBLE_MIN: Duration = Duration::from_millis(500);
 /// The most entries of `expired_until`: twice the open shards of the largest stream.
 const EXPIRED_SHARDS_MAX: usize = 20_000;
+/// A worker stores a delivery within this time.
+const TOTALS_DELAY: Duration = Duration::from_secs(2);
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -306,9 +312,20 @@ impl PipeReport {
 
     /// Takes the counts that other workers, or earlier ones, have stored with their positions.
     pub(crate) fn add_stored(&self, stored: &TotalsByShare) {
-        let rejected = self.totals.lock().add_stored(stored);
+        let mut totals = self.totals.lock();
+        let delivered = totals.sum().delivered;
+        let rejected = totals.add_stored(stored);
+        let others_have_delivered = totals.shares().len() > 1 && totals.sum().delivered > delivered;
+        drop(totals);
+
+        let mut facts = self.facts.lock();
         if rejected > 0 {
-            self.facts.lock().recent_rejections.add(rejected);
+            facts.recent_rejections.add(rejected);
+        }
+        let read_before = facts.totals_read.replace(Instant::now());
+        if others_have_delivered {
+            let earliest = read_before.and_then(|time| time.checked_sub(TOTALS_DELAY));
+            facts.delivered_at = facts.delivered_at.max(earliest);
         }
     }
 
@@ -396,8 +413,16 @@ impl PipeReport {
         Place(facts.places)
     }
 
-    pub(crate) fn sent(&self, records: u64) {
-        self.facts.lock().sent += records;
+    /// Counts records that the target has taken in an attempt that began at `started`.
+    pub(crate) fn sent(&self, records: u64, started: Instant) {
+        let mut facts = self.facts.lock();
+        facts.sent += records;
+        facts.delivered_at = facts.delivered_at.max(Some(started));
+    }
+
+    /// Whether the target has taken records that were sent after `time`.
+    pub(crate) fn has_delivered_since(&self, time: Instant) -> bool {
+        self.facts.lock().delivered_at > Some(time)
     }
 
     /// Counts records that the filter or the transformation has left out.
@@ -823,7 +848,7 @@ mod tests {
         report.set_others(&[("b", Some(&other)), ("c", Some(&other))]);
         assert_eq!(report.health().rate, None);
         let _own = report.batch();
-        report.sent(300);
+        report.sent(300, Instant::now());
         tokio::time::advance(RATE_INTERVAL).await;
         assert_eq!(report.batch_time(), RATE_INTERVAL * 4);
         assert_eq!(report.health().rate.as_deref(), Some("25/s"));

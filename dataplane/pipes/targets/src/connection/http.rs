@@ -320,7 +320,7 @@ impl HttpResponse {
         if !self.status.is_success() {
             return Err(match self.status.as_u16() {
                 // These say what has failed: the URL, the content, the credentials, the method, or the capacity of the endpoint.
-                ..=401 | 405 | 407 | 408 | 413 | 422 | 429 | 502..=504 => self.failure(),
+                ..=401 | 405 | 407 | 408 | 413 | 415 | 422 | 429 | 501.. => self.failure(),
                 _ => self.failure().unexplained(),
             });
         }
@@ -463,7 +463,9 @@ mod tests {
             (403, "", "unexplained"),
             (409, "", "unexplained"),
             (500, "", "unexplained"),
+            (415, "", "configuration"),
             (503, "", "target"),
+            (507, "", "target"),
         ] {
             assert_eq!(class(status, body), expected, "{status} {body}");
         }

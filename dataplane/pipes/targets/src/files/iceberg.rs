@@ -187,7 +187,7 @@ impl Target for IcebergTable {
         CAPABILITIES
     }
 
-    async fn prepare(&self, has_started: bool) -> Result<(), DeliveryError> {
+    async fn prepare(&self, _: &Source, has_started: bool) -> Result<(), DeliveryError> {
         let Some(creation) = &self.creation else {
             return Ok(());
         };

@@ -11,7 +11,7 @@ use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{Compression, FileFormat, Mapping, RedshiftTarget};
 use anabranch_pipes_records::mapping::{Column, DataType, Mapper, UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, Origin, RecordError, Target, UserRecord,
+    Batch, Capabilities, DeliveryError, RecordError, Target, UserRecord,
 };
 use async_trait::async_trait;
 use parking_lot::RwLock;
@@ -147,10 +147,7 @@ impl RedshiftTable {
 #[async_trait]
 impl Target for RedshiftTable {
     fn capabilities(&self) -> Capabilities {
-        Capabilities {
-            has_dry_run: true,
-            ..CAPABILITIES
-        }
+        CAPABILITIES
     }
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
@@ -176,25 +173,6 @@ impl Target for RedshiftTable {
             .put(&path, &Content::Rows(mapper), &records, batch.origin)
             .await?;
         self.load(file).await
-    }
-
-    async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let path = self.staging.path("", "dry-run");
-        let mapper = self.update().await?;
-        rejections(&mapper, batch.records)?;
-        let records: Vec<_> = batch.records.iter().collect();
-        self.staging
-            .put(&path, &Content::Rows(mapper), &records, Origin::New)
-            .await?;
-
-        let copy = self.copy(path.as_ref());
-        let load = async |client: &mut Client| {
-            query(client, "BEGIN").await?;
-            let copied = client.batch_execute(&copy).await;
-            copied.map_err(|error| copy_failure(&error))?;
-            query(client, "ROLLBACK").await.map(drop)
-        };
-        self.pool.with(QUERY_TIMEOUT, load).await
     }
 
     /// Loads a file that is only staged, because [`Self::send`] would keep it with the record in it.

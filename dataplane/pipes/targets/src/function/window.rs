@@ -143,7 +143,6 @@ impl Target for WindowTarget {
             bytes_max: EVENT_BYTES_MAX - STATE_BYTES_MAX,
             // A window that ends early takes two calls.
             timeout: 2 * self.function.call_time_max(),
-            has_dry_run: true,
             ..self.function.capabilities()
         }
     }
@@ -169,7 +168,13 @@ impl Target for WindowTarget {
         let state = before.start.map_or(&empty, |_| &before.state);
         let response = self.call(batch, start, state, CallKind::Records).await?;
         let rejection = rejected_records(batch, &response);
-        let state = returned_state(&response)?;
+        let mut state = serde_json::from_slice::<Value>(&response).unwrap_or_default();
+        let Some(state) = state.get_mut("state").map(Value::take) else {
+            let returned = shorten(&response);
+            return Err(DeliveryError::rejected(format!(
+                "a function with a tumblingWindow returns its state, such as {{\"state\": {{}}}}, but this one returned {returned}"
+            )));
+        };
 
         let done = match &rejection {
             None => batch.records.len(),
@@ -191,23 +196,6 @@ impl Target for WindowTarget {
             self.store(batch.shard_key, after).await?;
         }
         rejection.map_or(Ok(()), |rejection| Err(DeliveryError::Record(rejection)))
-    }
-
-    /// Calls the function with the state of the batch's window, and drops the state that it returns.
-    async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let start = batch.records.first().map_or(0, |it| self.start_of(it));
-        let open = self.stored(batch.shard_key);
-        let empty = json!({});
-        let state = if open.start == Some(start) {
-            &open.state
-        } else {
-            &empty
-        };
-        let response = self.call(batch, start, state, CallKind::Records).await?;
-        match rejected_records(batch, &response) {
-            Some(rejection) => Err(DeliveryError::Record(rejection)),
-            None => returned_state(&response).map(drop),
-        }
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
@@ -239,14 +227,4 @@ impl Target for WindowTarget {
         let position = self.stored(shard_key).position.clone();
         self.store(shard_key, ShardWindow::ended(position)).await
     }
-}
-
-fn returned_state(response: &[u8]) -> Result<Value, DeliveryError> {
-    let mut parsed = serde_json::from_slice::<Value>(response).unwrap_or_default();
-    parsed.get_mut("state").map(Value::take).ok_or_else(|| {
-        let returned = shorten(response);
-        DeliveryError::rejected(format!(
-            "a function with a tumblingWindow returns its state, such as {{\"state\": {{}}}}, but this one returned {returned}"
-        ))
-    })
 }

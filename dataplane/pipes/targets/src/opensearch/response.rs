@@ -8,6 +8,23 @@ use serde_json::Value;
 
 use crate::connection::HttpResponse;
 
+/// Errors with the status 400 that are about the index or the cluster.
+const INDEX_ERRORS: [&str; 13] = [
+    "index_closed_exception",
+    "index_creation_exception",
+    "invalid_alias_name_exception",
+    "invalid_index_name_exception",
+    "resource_already_exists_exception",
+    "routing_missing_exception",
+    "validation_exception",
+    "more than one index associated",
+    "maximum shards open",
+    "no write index",
+    "op_type of create",
+    "pipeline with id",
+    "Document ID is not supported",
+];
+
 #[derive(Deserialize)]
 struct BulkResponse {
     /// Each has one entry, with the name of its action.
@@ -65,7 +82,9 @@ impl Item {
         let reasons = [&self.error["reason"], &self.error["caused_by"]["reason"]];
         let reasons: Vec<&str> = reasons.into_iter().filter_map(Value::as_str).collect();
         let message = shorten(format!("{kind}: {}", reasons.join(": ")).as_bytes());
-        let is_about_document = kind.contains("pars") || kind.contains("mapp");
+        // The reason of a mapping error quotes the document, which may contain any text.
+        let is_about_index =
+            !kind.contains("pars") && INDEX_ERRORS.iter().any(|text| message.contains(text));
         Err(match (self.status, kind) {
             // With 429, the block is that of a full disk, and ends by itself.
             (_, "index_closed_exception") | (403, "cluster_block_exception") => {
@@ -77,12 +96,10 @@ impl Item {
             (_, "cluster_block_exception") => {
                 DeliveryError::Target(format!("{message} (index {})", self.index))
             }
-            (400, _) if is_about_document => DeliveryError::rejected(message),
+            (400, _) if !is_about_index => DeliveryError::rejected(message),
             // An ingest pipeline has rejected the document.
             (_, "fail_processor_exception") => DeliveryError::rejected(message),
-            // One type, such as `illegal_argument_exception`, serves for a term that is too long and for a full cluster.
-            (400, _) => DeliveryError::Configuration(message).unexplained(),
-            (401 | 403 | 404, _) => DeliveryError::Configuration(format!(
+            (400 | 401 | 403 | 404, _) => DeliveryError::Configuration(format!(
                 "{message}: check the index and the permissions"
             )),
             _ => DeliveryError::Target(message),
@@ -146,28 +163,28 @@ mod tests {
                 400,
                 "illegal_argument_exception",
                 "Limit of total fields",
-                "unexplained",
+                "record",
             ),
             (
                 "create",
                 400,
                 "illegal_argument_exception",
                 "no write index is defined",
-                "unexplained",
+                "configuration",
             ),
             (
                 "create",
                 400,
                 "validation_exception",
                 "maximum shards open",
-                "unexplained",
+                "configuration",
             ),
             (
                 "create",
                 400,
                 "routing_missing_exception",
                 "",
-                "unexplained",
+                "configuration",
             ),
             ("create", 400, "index_closed_exception", "closed", "held"),
             ("create", 403, "cluster_block_exception", "", "held"),
@@ -189,7 +206,6 @@ mod tests {
                 Err(DeliveryError::Configuration(_)) => "configuration",
                 Err(DeliveryError::Superseded) => "conflict",
                 Err(DeliveryError::Held { .. }) => "held",
-                Err(DeliveryError::Unexplained { .. }) => "unexplained",
                 Err(_) => "target",
             };
             assert_eq!(class, expected, "{action} {status} {kind}");

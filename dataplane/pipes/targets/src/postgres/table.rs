@@ -424,10 +424,6 @@ fn json_list(rows: &[&Row]) -> String {
 }
 
 impl Row {
-    pub(super) fn is_deletion(&self) -> bool {
-        self.change == Change::Delete
-    }
-
     pub(super) fn memory_bytes(&self) -> usize {
         let names = self
             .unmapped

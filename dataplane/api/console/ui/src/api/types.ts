@@ -109,6 +109,8 @@ export type DeadLetterSummary = {
   Stream: string | null;
   Bucket: string | null;
   NeedsOverwrite: boolean;
+  Discarded: number;
+  EverDiscarded: number;
 };
 
 export type DeadRecord = {
@@ -283,6 +285,7 @@ export type Pipe = {
   IsStandby: boolean;
   HasLostWorker: boolean;
   Lag: Lag | null;
+  BatchDueInSeconds?: number;
   Rate: string | null;
   RecordsPerSecond: number | null;
   LastError: string | null;

@@ -9,14 +9,17 @@ const POLL_INTERVAL_MS = 500;
 
 export function pipeSource(name: string, letters: DeadLetterSummary, mayUpdate: boolean): Source {
   const place = letters.Stream === null ? `bucket ${letters.Bucket}` : `stream ${letters.Stream}`;
+  const hasOnFailure = letters.Stream !== null || letters.Bucket !== null;
   return {
     name,
     count: letters.Count,
     // Until its next recount, a pipe lacks the dead letters of release 0.3, and the copies that a crash has left.
-    mayHaveUncounted: true,
+    mayHaveUncounted: hasOnFailure,
     verbs: mayUpdate ? ['Replay', 'Discard'] : [],
     timeTitle: 'Failed',
-    note: `The pipe writes them to the ${place}.`,
+    note: hasOnFailure
+      ? `The pipe writes them to the ${place}.`
+      : 'The pipe has no onFailure, so you can replay them only while its stream has them.',
     consequences: {
       Replay:
         'The pipe delivers the records to its target again, after newer records. A record that fails becomes a new dead letter.',

@@ -1,4 +1,4 @@
-//! Asks the worker of a pipe for a page of the dead letters in its bucket.
+//! Asks the worker of a pipe for a page of the dead letters in its bucket, or of its discarded records.
 //!
 //! A pipe has room for one query and one page, so the state stays bounded however requests end. A request whose page another one has
 //! replaced asks again.
@@ -48,6 +48,7 @@ pub(super) async fn page(
         }
         sleep(POLL_INTERVAL).await;
     }
-    let message = format!("The worker of pipe {pipe} has not read its bucket in time. Try again.");
+    let message =
+        format!("The worker of pipe {pipe} has not read its dead letters in time. Try again.");
     Err(ApiError::new(ErrorKind::ServiceUnavailable, message))
 }

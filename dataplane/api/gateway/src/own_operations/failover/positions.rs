@@ -31,6 +31,7 @@ pub(in crate::own_operations) async fn describe_positions(
     Ok(PositionReport {
         origin_id: OriginId::of(stream).to_number(),
         way_back: site.way_back(stream.name.as_str(), input.target_origin_id),
+        without_way_back_at: site.without_way_back_at(stream.name.as_str(), input.target_origin_id),
         time: services.now().as_millis().cast_signed(),
         consumers: consumers_of(services, &site, stream).await,
     })

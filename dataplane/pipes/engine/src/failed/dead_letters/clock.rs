@@ -13,6 +13,8 @@ pub(crate) struct LetterClock(Mutex<Times>);
 struct Times {
     /// No later dead letter gets an earlier time.
     floor: i64,
+    /// The discarded records with an earlier time are stored.
+    stored_until: i64,
     /// The times of the dead letters that are being written: at most one for each lane.
     writing: Vec<i64>,
 }
@@ -31,6 +33,15 @@ impl LetterClock {
         times.floor = times.floor.max(floor);
     }
 
+    pub(crate) fn floor(&self) -> i64 {
+        self.0.lock().floor
+    }
+
+    /// Notes a write of the journal that has begun after [`Self::floor`] had returned `floor`.
+    pub(crate) fn note_stored(&self, floor: i64) {
+        self.0.lock().stored_until = floor;
+    }
+
     /// The time for a new dead letter. Keep the result until the write has ended.
     pub(crate) fn stamp(&self, now: i64) -> Stamp<'_> {
         let mut times = self.0.lock();
@@ -42,7 +53,11 @@ impl LetterClock {
     /// All dead letters before this time are written.
     pub(crate) fn written_until(&self) -> i64 {
         let times = self.0.lock();
-        times.writing.iter().copied().fold(times.floor, i64::min)
+        times
+            .writing
+            .iter()
+            .copied()
+            .fold(times.stored_until, i64::min)
     }
 }
 
@@ -64,6 +79,8 @@ mod tests {
         let clock = LetterClock::default();
         let earlier = clock.stamp(5);
         clock.raise(10);
+        assert_eq!(clock.written_until(), 0);
+        clock.note_stored(clock.floor());
         let behind = clock.stamp(7);
         assert_eq!((behind.time, clock.written_until()), (10, 5));
         drop(earlier);

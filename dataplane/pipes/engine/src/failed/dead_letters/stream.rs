@@ -9,7 +9,7 @@ use std::time::Duration;
 use anabranch_client::{
     Kinesis, Operation, Position, ReadOptions, StreamEvent, StreamReader, list_shards,
 };
-use anabranch_pipe_api::dead_letters::{LetterPage, ListDeadLettersInput};
+use anabranch_pipe_api::dead_letters::{DISCARDS_TOKEN, LetterPage, ListDeadLettersInput};
 use anabranch_pipes_records::{Batch, DeliveryError, shorten};
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record};
 use anabranch_wire::{Action, Blob, ErrorKind, Text, Timestamp};
@@ -135,7 +135,7 @@ impl DeadLetters for FailureStream {
                 };
                 let listing = kinesis.call(Operation::LIST_DEAD_LETTERS, &input);
                 let page: LetterPage = listing.await.map_err(|error| error.to_string())?;
-                input.next_token = page.next_token;
+                input.next_token = page.next_token.filter(|token| token != DISCARDS_TOKEN);
                 let next = input.next_token.is_some().then_some(input);
                 Ok(Some((page.dead_letters, next)))
             }

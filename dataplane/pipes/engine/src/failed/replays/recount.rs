@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_pipe_api::dead_letters::{HANDLED, Handled, LetterCounts, Recount};
+use anabranch_pipe_api::dead_letters::{LetterCounts, Recount};
 use futures_util::TryStreamExt as _;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
@@ -79,17 +79,12 @@ async fn count(
     state: &PipeState,
     letters: &dyn DeadLetters,
 ) -> Result<Option<LetterCounts>, String> {
-    let marks = handled(pipe, state).await?;
-    let mut recount = Recount::new(&marks);
+    let marks = state.handled(pipe).await?;
+    let of_destination = marks.without_discards();
+    let mut recount = Recount::new(&of_destination);
     let mut ids = letters.ids(pipe, marks.before);
     while let Some(id) = ids.try_next().await? {
         recount.add(id);
     }
-    Ok((handled(pipe, state).await? == marks).then(|| recount.finish()))
-}
-
-async fn handled(pipe: &str, state: &PipeState) -> Result<Handled, String> {
-    let listing = state.store.list(vec![format!("{HANDLED}{pipe}")]);
-    let entries = listing.await.map_err(|error| error.to_string())?;
-    Handled::of(pipe, &entries).map_err(|error| error.to_string())
+    Ok((state.handled(pipe).await? == marks).then(|| recount.finish()))
 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use anabranch_client::CallError;
-use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries};
+use anabranch_pipe_api::pipe_state::{DISCARDED, LEASES, PipeEntries};
 use async_trait::async_trait;
 
 use crate::progress::state::{PipeState, StateStore, TOTALS};
 
-/// A state in which all entries but the leases and the totals are below a prefix.
+/// A state in which all entries but the leases, the totals and the discarded records are below a prefix.
 pub(super) fn below(prefix: String, state: &PipeState) -> PipeState {
     let store = Arc::clone(&state.store);
     PipeState {
@@ -24,7 +24,10 @@ struct Prefixed {
 
 impl Prefixed {
     fn key(&self, key: String) -> String {
-        if key.starts_with(LEASES) || key.starts_with(TOTALS) {
+        if [LEASES, TOTALS, DISCARDED]
+            .iter()
+            .any(|it| key.starts_with(it))
+        {
             return key;
         }
         format!("{}{key}", self.prefix)

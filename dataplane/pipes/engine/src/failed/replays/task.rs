@@ -4,41 +4,43 @@
 //! The records of a key keep their order, also across a reshard.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::Target as Spec;
-use anabranch_pipe_api::dead_letters::{SKIPPED_MAX, Selection};
+use anabranch_pipe_api::dead_letters::{IDS_MAX, SKIPPED_MAX, Selection, is_discard_id};
 use anabranch_pipe_api::pipe_state::PipeEntries;
 use anabranch_pipes_records::{Checkpoint, RunKind};
 use anabranch_wire::Text;
-use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
+use futures_util::stream::{BoxStream, iter};
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::Replays;
 use super::state::below;
 use super::window::{Bounds, Shards, Window, remove, waves};
-use crate::failed::dead_letters::{DeadLetter, DeadLetters};
+use crate::failed::dead_letters::DeadLetter;
+use crate::failed::discards::{Discards, RecordPlace};
 use crate::failed::replay::history::{GENERATION, key_in_target};
-use crate::flow::blame::Evidence;
 use crate::flow::intake::Decoded;
 use crate::flow::lane::ShardHandle;
 use crate::flow::route::{FileLane, Route};
 use crate::mirror::standby_gate::StandbyGate;
 use crate::pipe::run::{Run, within};
 use crate::pipe::tasks::{Stop, Tasks};
-use crate::progress::journal::{Counter, Journal, Owner};
+use crate::progress::journal::{Counter, Journal, Owner, STORE_INTERVAL};
 use crate::progress::ledger::{InTarget, Ledger, ReadRecord, Resume};
 use crate::progress::state::{StoredProgress, TOTALS};
 use crate::progress::stored::{ReplayOrder, ReplayResult, StoredPosition, TRIM_HORIZON};
 
 /// The memory of the records that one read of the dead letters keeps.
 const WINDOW_BYTES_MAX: usize = 32 << 20;
-const STORE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a stop waits for batches that are being sent. The pipe waits a little longer for the replay.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 /// The entry with the numbers of delivered and rejected records.
@@ -50,7 +52,6 @@ const CLOCK_MARGIN: i64 = 3_600_000;
 struct Replayer<'a> {
     replays: &'a Replays,
     order: &'a ReplayOrder,
-    letters: &'a dyn DeadLetters,
     run: Arc<Run>,
     files: Option<FileLane>,
     routes: BTreeMap<Text, Route>,
@@ -67,7 +68,7 @@ pub(super) async fn replay(
 ) -> Result<ReplayResult, Stop> {
     let mut result = ReplayResult::default();
     match check(live, order) {
-        Ok(letters) => match attempt(replays, live, order, &**letters, &mut result).await {
+        Ok(()) => match attempt(replays, live, order, &mut result).await {
             Err(Stop::Problem(problem)) => {
                 result.error = Some(live.report.without_secrets(&problem));
                 result.can_continue = true;
@@ -88,7 +89,6 @@ async fn attempt(
     replays: &Replays,
     live: &Arc<Run>,
     order: &ReplayOrder,
-    letters: &dyn DeadLetters,
     result: &mut ReplayResult,
 ) -> Result<(), Stop> {
     let state = below(replays.prefix(order), &replays.state);
@@ -132,9 +132,6 @@ async fn attempt(
         kind: RunKind::Replay,
         delivered: AtomicU64::new(delivered),
         given_up: AtomicU64::new(rejected),
-        target_evidence: Evidence::default(),
-        transform_evidence: Evidence::default(),
-        sample: None.into(),
         standby_gate: StandbyGate::default(),
     });
     tasks.spawn(store_periodically(Arc::clone(&run)));
@@ -142,7 +139,6 @@ async fn attempt(
     let mut replayer = Replayer {
         replays,
         order,
-        letters,
         run: Arc::clone(&run),
         files: None,
         routes: BTreeMap::new(),
@@ -166,15 +162,12 @@ async fn attempt(
     sent.and(store(&run).await)
 }
 
-/// The dead letters of the pipe, or why they cannot be replayed.
-fn check<'a>(run: &'a Run, order: &ReplayOrder) -> Result<&'a Arc<dyn DeadLetters>, &'static str> {
-    let letters = run
-        .outputs
-        .dead_letters
-        .as_ref()
-        .ok_or("the pipe has no onFailure")?;
+/// Fails if the dead letters of the pipe cannot be replayed.
+fn check(run: &Run, order: &ReplayOrder) -> Result<(), &'static str> {
     if matches!(&run.pipe().target, Spec::Function(function) if function.window().is_some()) {
-        return Err("the windows of these records have ended: replay them into the stream");
+        return Err(
+            "the windows of these records have ended: replay them into the stream, or process it again with `anabranch pipe move`",
+        );
     }
     if run.pipe().target.upserts() && !order.overwrites {
         return Err(
@@ -182,7 +175,7 @@ fn check<'a>(run: &'a Run, order: &ReplayOrder) -> Result<&'a Arc<dyn DeadLetter
              process the stream again with `anabranch pipe move`",
         );
     }
-    Ok(letters)
+    Ok(())
 }
 
 async fn store_periodically(run: Arc<Run>) -> Result<(), Stop> {
@@ -205,18 +198,29 @@ impl Replayer<'_> {
         result: &mut ReplayResult,
     ) -> Result<(), Stop> {
         self.resume(progress).await?;
+        let discards = self
+            .discards(self.order.times().start)
+            .await
+            .map_err(Stop::Problem)?;
         let mut is_first_read = true;
+        let mut start = None;
         loop {
             let mut unreadable = 0;
             let mut window = Window::new(&self.bounds, WINDOW_BYTES_MAX);
-            let time = self.order.times();
-            let mut letters = self.letters.read(&self.run.source.pipe, time);
             result.incomplete = 0;
             let mut missing = match &self.order.letters {
                 Some(Selection::Only(ids)) => Some(ids.clone()),
                 _ => None,
             };
+            // Chosen dead letters are looked for in each read. Otherwise discarded records are read only once, because they are in order.
+            let is_ordered = missing.is_none();
+            let mut letters =
+                self.read(&discards, self.order.times(), start.filter(|_| is_ordered));
             while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
+                let is_beyond = |record| window.ends_before(record);
+                if is_ordered && is_discard_id(&letter.id) && letter.records.iter().all(is_beyond) {
+                    break;
+                }
                 if !self.order.selects(&letter.id) {
                     continue;
                 }
@@ -232,6 +236,9 @@ impl Replayer<'_> {
                         result.skipped.insert(letter.id);
                     }
                 } else {
+                    if result.replayed.len() <= IDS_MAX {
+                        result.replayed.insert(letter.id.clone());
+                    }
                     window.add(decode(&self.run, letter, &mut unreadable));
                 }
                 if is_last {
@@ -245,23 +252,74 @@ impl Replayer<'_> {
                 self.run.report.skipped.unreadable.add(unreadable);
             }
 
-            let next = window.next_shard();
+            start = window.next_start();
             let mut shards = window.into_shards(self.run.outputs.transform.is_some());
             if self.order.attempt > 0 && self.run.checkpoint_target().is_some() {
-                self.remove_later_letters(&mut shards).await?;
+                self.remove_later_letters(&discards, &mut shards).await?;
             }
-            self.send_window(shards, next.as_ref()).await?;
+            let next = start.as_ref().map(|start| &start.shard);
+            self.send_window(shards, next).await?;
             if next.is_none() {
+                // Without this answer, the dead letters are marked one by one.
+                result.leaves_no_earlier = self.leaves_no_earlier().await.unwrap_or(false);
                 return Ok(());
             }
         }
     }
 
+    async fn discards(&self, since: i64) -> Result<Discards, String> {
+        let run = &self.run;
+        Discards::load(
+            &self.replays.state,
+            run.pipe(),
+            &run.services,
+            &run.intake,
+            since,
+        )
+        .await
+    }
+
+    /// Whether all dead letters before the start of a replay by time are handled.
+    async fn leaves_no_earlier(&self) -> Result<bool, String> {
+        if self.order.letters.is_some() {
+            return Ok(false);
+        }
+        let handled = self.replays.state.handled(&self.run.source.pipe).await?;
+        if self.order.from <= handled.before {
+            return Ok(true);
+        }
+        let discards = self.discards(handled.before).await?;
+        let earlier = self.read(&discards, handled.before..self.order.from, None);
+        earlier
+            .try_all(|letter| ready(handled.contains(&letter.id)))
+            .await
+    }
+
+    /// The dead letters of a time in `onFailure`, and then the discarded records from `start` on.
+    fn read<'a>(
+        &self,
+        discards: &'a Discards,
+        time: Range<i64>,
+        start: Option<RecordPlace>,
+    ) -> BoxStream<'a, Result<DeadLetter, String>> {
+        let pipe = self.run.pipe();
+        // A destination without payloads has nothing to replay but the error that says so.
+        let destination = self.run.outputs.dead_letters.as_ref();
+        let destination = destination.filter(|_| pipe.has_failure_payload || discards.is_empty());
+        let stored = destination.map(|letters| letters.read(&pipe.name, time.clone()));
+        let discarded = discards.read(&time, start).map_ok(|found| found.letter);
+        iter(stored).flatten().chain(discarded).boxed()
+    }
+
     /// Removes the records that have a newer dead letter, which belongs to a later replay. After a failover, a replay gets to records
     /// again that it had rejected.
-    async fn remove_later_letters(&self, shards: &mut Shards) -> Result<(), Stop> {
+    async fn remove_later_letters(
+        &self,
+        discards: &Discards,
+        shards: &mut Shards,
+    ) -> Result<(), Stop> {
         let time = self.order.until..self.run.services.now() + CLOCK_MARGIN;
-        let mut letters = self.letters.read(&self.run.source.pipe, time);
+        let mut letters = self.read(discards, time, None);
         while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
             remove(shards, &decode(&self.run, letter, &mut 0));
         }

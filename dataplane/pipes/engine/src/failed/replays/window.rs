@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use anabranch_pipes_records::Checkpoint;
+use anabranch_pipes_records::{Checkpoint, UserRecord};
 use anabranch_wire::Text;
 
+use crate::failed::discards::RecordPlace;
 use crate::flow::intake::Decoded;
 use crate::memory::budget::memory;
 
@@ -17,6 +18,15 @@ use crate::memory::budget::memory;
 struct Key {
     shard: Text,
     after: Checkpoint,
+}
+
+impl Key {
+    fn of(record: &UserRecord) -> Self {
+        Self {
+            shard: record.shard.clone(),
+            after: Checkpoint::after(record.sequence_number.clone()),
+        }
+    }
 }
 
 /// The user records of each record, by shard and by the checkpoint after the record.
@@ -62,10 +72,7 @@ impl<'a> Window<'a> {
     pub(super) fn add(&mut self, letter: Vec<Decoded>) {
         let mut by_record = BTreeMap::<Key, Vec<Decoded>>::new();
         for decoded in letter {
-            let key = Key {
-                shard: decoded.record.shard.clone(),
-                after: Checkpoint::after(decoded.record.sequence_number.clone()),
-            };
+            let key = Key::of(&decoded.record);
             by_record.entry(key).or_default().push(decoded);
         }
 
@@ -82,9 +89,20 @@ impl<'a> Window<'a> {
             } else {
                 self.others.entry(key).or_default()
             };
-            records.retain(|new| !kept.iter().any(|old| is_same(old, new)));
+            // `kept` is in the order of its parts, because a record can have 100,000 of them.
+            records.retain(|new| {
+                let start = kept.partition_point(|old| number(old) < number(new));
+                let mut twins = kept[start..]
+                    .iter_mut()
+                    .take_while(|old| number(old) == number(new));
+                let old = twins.find(|old| is_same(old, new));
+                old.map(|old| add_wanted(&mut old.record, &new.record))
+                    .is_none()
+            });
             self.bytes += if is_planned { 0 } else { bytes(&records) };
-            kept.append(&mut records);
+            for new in records {
+                kept.insert(kept.partition_point(|old| number(old) <= number(&new)), new);
+            }
 
             while self.bytes > self.bytes_max
                 && self.others.len() > 1
@@ -96,9 +114,19 @@ impl<'a> Window<'a> {
         }
     }
 
-    /// The first shard with records that are left for a later window.
-    pub(super) fn next_shard(&self) -> Option<Text> {
-        self.end.as_ref().map(|end| end.shard.clone())
+    /// The first record that is left for a later window.
+    pub(super) fn next_start(&self) -> Option<RecordPlace> {
+        self.end.as_ref().map(|end| RecordPlace {
+            shard: end.shard.clone(),
+            sequence_number: end.after.sequence_number.clone(),
+        })
+    }
+
+    /// Whether the window takes neither `record` nor any behind it.
+    pub(super) fn ends_before(&self, record: &UserRecord) -> bool {
+        let lacks_planned = |bounds: &Bounds| !bounds.is_ended && bounds.planned > bounds.after;
+        self.end.as_ref().is_some_and(|end| Key::of(record) >= *end)
+            && !self.bounds.values().any(lacks_planned)
     }
 
     /// Orders the records. If the pipe `transforms`, a function will split the untransformed records into new pieces.
@@ -106,7 +134,6 @@ impl<'a> Window<'a> {
         self.others.append(&mut self.planned);
         let mut shards = Shards::new();
         for (Key { shard, after }, mut records) in self.others {
-            records.sort_by_key(|decoded| (decoded.record.part, decoded.record.piece));
             separate(&mut records, transforms);
             shards.entry(shard).or_default().insert(after, records);
         }
@@ -114,9 +141,12 @@ impl<'a> Window<'a> {
     }
 }
 
-/// Removes the user records that `letter` has too.
+/// Removes the user records that `letter` has too, unless it has only some of their pieces.
 pub(super) fn remove(shards: &mut Shards, letter: &[Decoded]) {
-    for other in letter {
+    for other in letter
+        .iter()
+        .filter(|it| it.record.wanted_pieces.is_empty())
+    {
         let after = Checkpoint::after(other.record.sequence_number.clone());
         let shard = shards.get_mut(&other.record.shard);
         if let Some(records) = shard.and_then(|shard| shard.get_mut(&after)) {
@@ -173,6 +203,19 @@ fn separate(records: &mut [Decoded], transforms: bool) {
     }
 }
 
+/// Lets `record` stand for the pieces of `same` too.
+fn add_wanted(record: &mut UserRecord, same: &UserRecord) {
+    if same.wanted_pieces.is_empty() {
+        record.wanted_pieces.clear();
+    } else if !record.wanted_pieces.is_empty() {
+        record.wanted_pieces.extend_from_slice(&same.wanted_pieces);
+    }
+}
+
+fn number(decoded: &Decoded) -> (u32, u32) {
+    (decoded.record.part, decoded.record.piece)
+}
+
 fn is_same(a: &Decoded, b: &Decoded) -> bool {
     let a = &a.record;
     let b = &b.record;
@@ -187,7 +230,6 @@ fn bytes(records: &[Decoded]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_pipes_records::UserRecord;
     use anabranch_wire::Blob;
 
     use super::*;
@@ -210,7 +252,7 @@ mod tests {
             for letter in letters {
                 window.add(letter.iter().map(|it| record(it.0, it.1, it.2)).collect());
             }
-            let is_last = window.next_shard().is_none();
+            let is_last = window.next_start().is_none();
             for (shard, records) in window.into_shards(false) {
                 for Decoded { record, .. } in records.into_values().flatten() {
                     found.push(format!("{shard}{}", record.id()));

@@ -116,6 +116,31 @@ impl PipeReport {
         Some(progress)
     }
 
+    /// Whether this is a mirror that has not reached its source since it was created or moved.
+    pub(crate) fn is_new_mirror(&self) -> bool {
+        let facts = self.facts.lock();
+        facts
+            .mirror
+            .as_ref()
+            .is_some_and(|it| it.started_at.is_none())
+    }
+
+    /// Sets [`MirrorProgress::returns_copies_until`].
+    pub(crate) fn return_copies_until(&self, time: Option<i64>) {
+        if let Some(progress) = &mut self.facts.lock().mirror {
+            progress.returns_copies_until = time;
+        }
+    }
+
+    /// [`MirrorProgress::returns_copies_until`], until the mirror has passed that time by any clock.
+    pub(crate) fn returns_copies_until(&self) -> Option<i64> {
+        let facts = self.facts.lock();
+        let progress = facts.mirror.as_ref()?;
+        let margin = MirrorProgress::IMPORT_MARGIN_MILLIS;
+        let is_ahead = |until: &i64| progress.copied_until < Some(until.saturating_add(margin));
+        progress.returns_copies_until.filter(is_ahead)
+    }
+
     pub(crate) fn forget_totals(&self) {
         *self.totals.lock() = Totals::default();
         self.facts.lock().recent_rejections = RecentRejections::default();
@@ -141,8 +166,11 @@ impl PipeReport {
         // Read before the last error, so that a rejection is never shown without its error.
         let rejected_records = self.facts.lock().recent_rejections.count();
         let health = self.health_in(pipe.local_stream());
-        let counts = self.totals.lock().sum();
-        let dead_letters = self.totals.lock().dead_letters(pipe);
+        let mut totals = self.totals.lock();
+        let counts = totals.sum();
+        let dead_letters = totals.dead_letters(pipe);
+        let discards = totals.stored_discards(pipe);
+        drop(totals);
         StoredPipeHealth {
             stream: pipe.local_stream().to_owned(),
             target: configured.target_name().to_owned(),
@@ -164,6 +192,7 @@ impl PipeReport {
             target_detail: target::detail(&pipe.target),
             counts: Some(counts),
             dead_letters,
+            discards,
             has_standby: pipe.has_standby,
             mirror: self.mirror_into(pipe.local_stream()),
             target_differences: health.target_differences,

@@ -13,6 +13,8 @@ pub struct SkippedRecords {
     pub unreadable: Count,
     /// The members of aggregates that the KPL has sent again after a split.
     pub misrouted: Count,
+    /// The copies in the source of a mirror that have come from its target.
+    pub omitted: Count,
 }
 
 /// A number of records.
@@ -55,6 +57,9 @@ impl SkippedRecords {
                 .map(|count| format!("the filter skipped {count} that it cannot read as JSON")),
             misrouted.map(|count| {
                 format!("the pipe skipped {count} that the KPL resends after a split")
+            }),
+            self.omitted.in_words().map(|count| {
+                format!("the mirror left out {count} that its source has copied from its target")
             }),
             (!unmapped.is_empty()).then(|| unmapped.to_owned()),
         ];

@@ -5,7 +5,9 @@
 
 use anabranch_crds::DesiredPipe;
 use anabranch_pipe_api::dead_letters::LetterCounts;
-use anabranch_pipe_api::pipe_state::{PipeCounts, StoredDeadLetters, StoredPipeHealth};
+use anabranch_pipe_api::pipe_state::{
+    PipeCounts, StoredDeadLetters, StoredDiscards, StoredPipeHealth,
+};
 
 use crate::progress::stored::{ShareTotals, TotalsByShare};
 
@@ -20,6 +22,10 @@ pub(crate) struct Totals {
     written: LetterCounts,
     /// Where the dead letters in `written` are, as it was last stored.
     destination: Option<StoredDeadLetters>,
+    /// The discarded records, as the owner has last listed them.
+    pub(crate) discards: StoredDiscards,
+    /// The dead letters before this time are handled.
+    pub(crate) handled_before: i64,
 }
 
 impl Totals {
@@ -32,6 +38,8 @@ impl Totals {
             started_at: 0,
             written: written.unwrap_or_default(),
             destination: health.dead_letters,
+            discards: health.discards.unwrap_or_default(),
+            handled_before: 0,
         }
     }
 
@@ -52,6 +60,43 @@ impl Totals {
         self.written.add(time, 1);
     }
 
+    /// Counts records that were discarded at this time, and the ranges that they have begun.
+    pub(crate) fn add_discarded(&mut self, time: i64, records: u64, ranges: u64) {
+        let own = self.own();
+        own.records.discarded += records;
+        own.remembered += records;
+        own.added_ranges += ranges;
+        own.last_letter = own.last_letter.max(time);
+    }
+
+    /// The sum of one count of all shares.
+    pub(crate) fn of_all(&self, count: impl Fn(&ShareTotals) -> u64) -> u64 {
+        self.shares.values().map(count).sum()
+    }
+
+    /// How many ranges of discarded records the pipe has. Those of other workers are known some seconds later.
+    pub(crate) fn discarded_ranges(&self) -> u64 {
+        let added = self.of_all(|share| share.added_ranges);
+        added.saturating_sub(self.of_all(|share| share.removed_ranges))
+    }
+
+    /// The discarded records for the health, with those since the last listing. `None` if the pipe has `onFailure` and none.
+    pub(super) fn stored_discards(&mut self, pipe: &DesiredPipe) -> Option<StoredDiscards> {
+        let remembered = self.of_all(|share| share.remembered);
+        let discards = &mut self.discards;
+        if remembered > discards.remembered {
+            let last = self.shares.values().map(|share| share.last_letter).max();
+            let unlisted = remembered - discards.remembered;
+            discards.counts.add(last.unwrap_or(0), unlisted);
+            discards.remembered = remembered;
+            discards.last_expiry = None;
+        }
+        discards.needs_overwrite = pipe.target.upserts();
+        let has_on_failure = pipe.failure_stream.is_some() || pipe.failure_bucket.is_some();
+        let has_any = discards.remembered > 0 || discards.first_expiry.is_some();
+        (has_any || !has_on_failure).then(|| discards.clone())
+    }
+
     pub(crate) fn written(&self) -> &LetterCounts {
         &self.written
     }
@@ -69,6 +114,7 @@ impl Totals {
     /// Stops counting the dead letters before this time, which are handled.
     pub(crate) fn forget_letters_before(&mut self, time: i64) {
         self.written.forget_before(time);
+        self.handled_before = time;
     }
 
     /// Takes the stored counts. Returns how many of their dead-lettered and discarded records were not known yet.
@@ -91,7 +137,7 @@ impl Totals {
         &self.shares
     }
 
-    pub(super) fn sum(&self) -> PipeCounts {
+    pub(crate) fn sum(&self) -> PipeCounts {
         let mut sum = PipeCounts::default();
         for ShareTotals {
             records, replayed, ..

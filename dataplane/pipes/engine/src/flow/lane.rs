@@ -16,7 +16,7 @@ use anabranch_pipes_records::{
 };
 use anabranch_wire::Text;
 use futures_util::future::try_join;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -56,6 +56,8 @@ pub(crate) struct Lane {
     output: Output,
     /// The files that are being written.
     files: Option<PlannedFiles>,
+    /// Whether the target has rejected the last commit.
+    was_rejected: bool,
 }
 
 /// What a lane knows of its shard.
@@ -113,6 +115,7 @@ impl Lane {
             index,
             output,
             files: None,
+            was_rejected: false,
         }
     }
 
@@ -368,7 +371,9 @@ impl Lane {
             return Ok(within(limit, target.discard_window(&shard.key)).await);
         }
         if run.capabilities.confirmation == Confirmation::Checkpoint {
-            return commit(&run, &batch).await;
+            let answer = commit(&run, &batch, self.was_rejected).await?;
+            self.was_rejected = matches!(answer, Err(DeliveryError::Record(_)));
+            return Ok(answer);
         }
         Ok(run
             .reporting_delay(within(limit, target.send(&batch)))
@@ -526,13 +531,28 @@ fn file_name(now: i64) -> String {
 }
 
 /// Sends a batch to a target with checkpoints. A later worker has to count the batch, so it takes effect only once the journal has
-/// what that needs. Until then, both write at the same time. The outer error ends the lane, and the inner error is the answer of the
-/// target.
-async fn commit(run: &Run, batch: &Batch<'_>) -> Result<Result<(), DeliveryError>, Stop> {
-    let must_store = run.journal.ledger().committing(batch.records);
+/// what that needs. Until then, both write at the same time. If the batch `is_suspect`, the journal waits until the target has accepted
+/// the records, so that a long run of rejections does not cost a write for each attempt.
+///
+/// The outer error ends the lane, and the inner error is the answer of the target.
+async fn commit(
+    run: &Run,
+    batch: &Batch<'_>,
+    is_suspect: bool,
+) -> Result<Result<(), DeliveryError>, Stop> {
+    let (accept, accepted) = oneshot::channel();
     let stored = CancellationToken::new();
-    let gate = Box::pin(stored.clone().cancelled_owned());
+    let is_stored = stored.clone().cancelled_owned();
+    let gate = Box::pin(async move {
+        accept.send(()).unwrap_or_default();
+        is_stored.await;
+    });
     let storing = async {
+        // A target that fails drops the gate.
+        if is_suspect && accepted.await.is_err() {
+            return Ok(());
+        }
+        let must_store = run.journal.ledger().committing(batch.records);
         if must_store || !run.journal.is_confirmed_within(LEASE_AGE_MAX) {
             run.journal.confirm_lease().await?;
         }

@@ -13,9 +13,13 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::targets::Fate;
-use super::world::KEYS;
+use super::world::{KEYS, Link, World};
 use super::{Kind, Scenario, Simulation, in_paused_time, is_nightly};
 use crate::pipe::configured::ConfiguredPipe;
+use crate::pipe::tasks::Stop;
+use crate::progress::journal::Owner;
+use crate::progress::state::PipeState;
+use crate::worker::assignment::next_lease;
 
 fn simulation(kind: Kind) -> Simulation {
     Simulation::new(Scenario {
@@ -309,4 +313,34 @@ fn a_worker_writes_its_end_only_if_it_has_had_a_pipe() {
         simulation.stop_workers().await;
         assert_eq!(simulation.entry(&busy), Value::Null);
     });
+}
+
+#[test]
+fn no_worker_of_a_pipe_writes_after_its_lease_has_changed() {
+    for share in [None, Some(0), Some(1)] {
+        in_paused_time(1, async {
+            let world = World::new(Scenario::of(1));
+            let lease = next_lease("w", "TrimHorizon", 0, None, 0);
+            let later = next_lease("other", "TrimHorizon", 0, Some(&lease), 0);
+            world
+                .facts()
+                .state
+                .insert("lease/p".to_owned(), json!(later));
+            let store = Arc::new(Link {
+                world: Arc::clone(&world),
+                worker: "w".to_owned(),
+                is_old: false,
+            });
+            let owner = Owner {
+                state: PipeState { store },
+                pipe: "p".to_owned(),
+                lease,
+                share,
+            };
+            let entries = [("position/p/1".to_owned(), json!(1))].into();
+            let written = owner.write(&mut json!(null), None, entries).await;
+            assert!(matches!(written, Err(Stop::LeaseLost)), "{share:?}");
+            assert_eq!(world.facts().state.len(), 1);
+        });
+    }
 }

@@ -152,8 +152,8 @@ PARTS = (
     ),
     sdk("rust", 60, Lane.CPU),
     sdk("go", 60, Lane.CPU),
-    tests_of_release("0.5", "5cd5513", 900),
-    tests_of_release("0.4", "f92d422", 400),
+    tests_of_release("0.5", "5cd5513", 450),
+    tests_of_release("0.4", "f92d422", 250),
     # Each worker keeps an installation, and many stories add one. With more workers, the probes of pods time out on two cores.
     Part(
         "cluster-stories",
@@ -161,7 +161,7 @@ PARTS = (
         Lane.CPU,
         STORIES,
         (*BUILT, "kubernetes"),
-        stages={Stage.CLUSTER: Share(1100)},
+        stages={Stage.CLUSTER: Share(850)},
     ),
     # A cluster of their own spares these stories the idle installations of other workers. The pods of the chaos tests take
     # all cores, and would starve a second part.
@@ -171,7 +171,7 @@ PARTS = (
         Lane.CPU,
         (*STORIES, "tests/upgrade"),
         (*BUILT, "kubernetes"),
-        stages={Stage.CLUSTER: Share(1000)},
+        stages={Stage.CLUSTER: Share(900)},
     ),
     # These tests run thousands of pipes and several JVMs. Beside a busy cluster, they would miss their deadlines.
     Part(
@@ -301,7 +301,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, *MANUAL, "tests/api/python", "tests/pipes"),
         (*BUILT, "pipe-targets"),
-        stages={Stage.CI: Share(70), Stage.COMPATIBILITY: Share(100)},
+        stages={Stage.CI: Share(70), Stage.COMPATIBILITY: Share(300)},
         subject=subject(*MANUAL, crates=("commands", "api/status", "runtime/user-files")),
     ),
     Part(
@@ -335,7 +335,7 @@ PARTS = (
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards", "tests/metrics_sources"),
         (*BUILT, "kubernetes"),
-        stages={Stage.CLUSTER: Share(400)},
+        stages={Stage.CLUSTER: Share(1000)},
     ),
     Part(
         "health",
@@ -343,7 +343,7 @@ PARTS = (
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "tests/releases/archive.py", "examples/argocd"),
         (*BUILT, "kubernetes"),
-        stages={Stage.COMPATIBILITY: Share(400, NO_OLD_RELEASE)},
+        stages={Stage.COMPATIBILITY: Share(800, NO_OLD_RELEASE)},
     ),
     Part(
         "upgrade",
@@ -438,7 +438,7 @@ PARTS = (
         Lane.WAITING,
         WORKSPACE,
         ("build-tests",),
-        stages={Stage.DATA: Share(300)},
+        stages={Stage.DATA: Share(400)},
     ),
     Part(
         "mutations",

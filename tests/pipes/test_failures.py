@@ -1,4 +1,4 @@
-"""The type of an error decides what a pipe does: it gives up a rejected record, and waits at every other error."""
+"""A pipe dead-letters or discards a rejected record, and waits at every other type of error."""
 
 from __future__ import annotations
 

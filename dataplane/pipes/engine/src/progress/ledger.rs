@@ -297,7 +297,8 @@ impl Ledger {
         let extended = open.and_then(|open| open.extended(record, discard));
         let is_new = extended.is_none();
         let open = extended.unwrap_or_else(|| OpenRange::new(&self.builder, record, discard));
-        let (key, range) = (open.key.clone(), json!(open.range));
+        let key = open.key.clone();
+        let range = json!(open.range);
         shard.discarding = Some(open);
         self.set(key, range);
         is_new

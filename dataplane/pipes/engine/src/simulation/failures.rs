@@ -131,7 +131,8 @@ fn waiting(simulation: &Simulation) -> u64 {
 #[test]
 fn rejected_records_are_discarded_and_a_replay_undoes_that() {
     with_rejections(async |mut simulation| {
-        let (bad, good) = (Fate::FailsSend, Fate::Good);
+        let bad = Fate::FailsSend;
+        let good = Fate::Good;
         put(
             &mut simulation,
             0,

@@ -85,6 +85,21 @@ def test_a_wrong_external_id_is_named_and_the_key_of_the_caller_is_not_used(site
     assert mirror.copies() == []
 
 
+@pytest.mark.parametrize("denying_region", ["eu-west-1", "us-east-1"])
+def test_a_denial_is_shown_although_sts_rejects_the_other_region(site, server, start_pipe, monkeypatch, denying_region):
+    def answer(request: Request) -> Answer:
+        is_denied = f"/{denying_region}/sts/" in request.headers["authorization"]
+        error = "<Code>AccessDenied</Code>" if is_denied else "<Message>Credential should be scoped to a valid region.</Message>"
+        return 403, {}, f"<ErrorResponse><Error>{error}</Error></ErrorResponse>"
+
+    mirror = Mirror(site, server)
+    with contextlib.closing(StandIn(answer)) as sts:
+        monkeypatch.setenv("AWS_ENDPOINT_URL_STS", sts.url)
+        monkeypatch.setenv("AWS_REGION", "eu-west-1")
+        start_pipe(mirror.manifest(roleArn=ROLE))
+        mirror.wait_for("AccessDenied")
+
+
 @pytest.mark.nightly
 def test_a_role_of_moto_reads_the_stream_of_its_own_account(server, start_pipe, monkeypatch):
     """moto gives the keys of a role the account of that role."""

@@ -163,14 +163,15 @@ impl Issuer {
     /// Boxed, because the request for a role needs the keys of its caller, which can be temporary too.
     fn fetch<'a>(&'a self, regions: &'a [String]) -> BoxFuture<'a, Issued> {
         Box::pin(async move {
-            let mut issued = Err(misconfigured(NO_CREDENTIALS));
+            let mut failures = Vec::new();
             for region in regions {
-                issued = self.fetch_in(region).await;
-                if issued.is_ok() {
-                    break;
+                match self.fetch_in(region).await {
+                    Ok(issued) => return Ok(issued),
+                    Err(failure) => failures.push(failure),
                 }
             }
-            issued
+            let clearest = failures.into_iter().min_by_key(Explains::of);
+            Err(clearest.unwrap_or_else(|| misconfigured(NO_CREDENTIALS)))
         })
     }
 
@@ -201,6 +202,28 @@ impl Issuer {
                     .await
                     .map_err(|error| role_failure(role, &error))
             }
+        }
+    }
+}
+
+/// What the failure of STS in one region explains, the most first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Explains {
+    Refusal,
+    Outage,
+    /// The endpoint serves another region, or the account has not enabled this one.
+    OnlyItsRegion,
+}
+
+impl Explains {
+    fn of(failure: &DeliveryError) -> Self {
+        let text = failure.to_string();
+        if text.contains("scoped to a valid region") || text.contains("RegionDisabled") {
+            Self::OnlyItsRegion
+        } else if matches!(failure, DeliveryError::Target(_)) {
+            Self::Outage
+        } else {
+            Self::Refusal
         }
     }
 }

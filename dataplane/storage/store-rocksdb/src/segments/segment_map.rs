@@ -47,22 +47,31 @@ impl Segment {
 
     /// The file keeps its name for as long as this segment has an owner.
     pub(crate) fn file(&self) -> io::Result<Arc<File>> {
+        self.open(self.access)
+    }
+
+    /// A file system that has turned read-only refuses to open a file for writing.
+    fn file_to_read(&self) -> io::Result<Arc<File>> {
+        self.open(Access::Read)
+    }
+
+    fn open(&self, access: Access) -> io::Result<Arc<File>> {
         if let Some(file) = &*self.kept_open.read() {
             return Ok(Arc::clone(file));
         }
         File::options()
             .read(true)
-            .write(self.access == Access::Write)
+            .write(access == Access::Write)
             .open(self.directory.join(file_name(self.number)))
             .map(Arc::new)
     }
 
     pub(crate) fn file_bytes(&self) -> io::Result<u64> {
-        Ok(self.file()?.metadata()?.len())
+        Ok(self.file_to_read()?.metadata()?.len())
     }
 
     pub(crate) fn read(&self, offset: u32, len: usize) -> io::Result<Bytes> {
-        let file = self.file()?;
+        let file = self.file_to_read()?;
         let mut bytes = Vec::<u8>::with_capacity(len);
         while bytes.len() < len {
             let at = u64::from(offset) + bytes.len() as u64;

@@ -50,6 +50,11 @@ impl Group {
         Lifecycle(&self.0).start().await
     }
 
+    /// Keeps the pings to the pods of the other replicas going. Call it every few seconds, also while the group is stopped.
+    pub fn watch_hosts(&self) {
+        Lifecycle(&self.0).watch_hosts();
+    }
+
     /// Starts a group that never ran if its first member is down or has lost its disk. Call it only for a shard whose creation
     /// is complete.
     pub async fn replace_missing_first_member(&self) -> Result<(), LogError> {

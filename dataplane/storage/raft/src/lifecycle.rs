@@ -89,6 +89,8 @@ impl<'a> Lifecycle<'a> {
         }
         self.0.load().await?;
         if self.0.journal.with(LogState::is_uninitialized) == Some(true) {
+            // Only the other pods show that this disk hangs.
+            self.watch_hosts();
             bootstrap(self.0).await?;
         }
         self.watch_hosts();
@@ -127,7 +129,7 @@ impl<'a> Lifecycle<'a> {
     }
 
     /// Monitors every pod that has a replica.
-    fn watch_hosts(self) {
+    pub(crate) fn watch_hosts(self) {
         let Some(peers) = &self.0.settings.peers else {
             return;
         };
@@ -137,6 +139,13 @@ impl<'a> Lifecycle<'a> {
         });
         for pod in pods.into_iter().flatten() {
             peers.watch(&pod);
+        }
+        if let Bootstrap::InitialMembers(members) = &self.0.bootstrap
+            && self.0.journal.with(LogState::is_uninitialized) == Some(true)
+        {
+            for member in members {
+                peers.watch(&member.pod);
+            }
         }
     }
 

@@ -137,11 +137,8 @@ impl Transport for ToPod {
         let ping = is_raft.then(|| vec![peers.ping(&self.pod, PingSize::Full)]);
         let frames = stream::iter(ping).chain(frames);
         // The reference is weak, because the peer owns this link.
-        let judged = if is_raft {
-            Arc::downgrade(&peers.peer(&self.pod))
-        } else {
-            Weak::new()
-        };
+        let judged = peers.watched(&self.pod).filter(|_| is_raft);
+        let judged = judged.map_or_else(Weak::new, |peer| Arc::downgrade(&peer));
         drop(peers);
         let receiver = judged.clone();
         let frames = frames.map(move |requests| {

@@ -5,6 +5,8 @@
 //! at once, so a thousand idle groups cost one small message per pod and interval instead of a thousand heartbeats. A pod also
 //! reports the shards that it cannot lead, because their logs are unreadable.
 //!
+//! A pod is pinged only while something here asks about it, so idle pods cost in proportion to the shards that they share.
+//!
 //! **Invariant:** this judgement only starts and prevents elections. It never decides who leads: votes do.
 
 pub(crate) mod disk;
@@ -17,7 +19,7 @@ mod service;
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock, Weak};
 use std::time::Duration;
 
@@ -41,6 +43,8 @@ use crate::transport::ping::Pinger;
 
 /// The unit in which waits for peers and for the disk are counted. A tick that comes late still counts only once.
 const TICK: Duration = Duration::from_millis(100);
+/// A pod about which nothing has asked for this long is no longer pinged.
+const UNASKED_MAX: Duration = Duration::from_secs(30);
 /// How long the other processes may take to confirm that this one shuts down.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Bounds how far one slow link extends the timeouts of all groups.
@@ -69,7 +73,10 @@ pub struct Peers {
     locate: Locate,
     zones: OnceLock<IsInOtherZone>,
     connector: Arc<dyn Connector>,
+    /// The pods that this process pings.
     others: Mutex<HashMap<PodName, Arc<Peer>>>,
+    /// The node ids of the pods that have pinged this process.
+    callers: Mutex<HashMap<PodName, u64>>,
     /// The longest round trip to a pod that answers, as of the last tick.
     round_trip: Mutex<Duration>,
     disk: Arc<DiskWatch>,
@@ -86,6 +93,8 @@ struct Peer {
     link: Arc<Link>,
     health: Mutex<Health>,
     wants_full_ping: AtomicBool,
+    /// The ticks since something last asked about the pod.
+    unasked_ticks: AtomicU32,
 }
 
 impl Peers {
@@ -113,6 +122,7 @@ impl Peers {
             zones: OnceLock::new(),
             connector,
             others: Mutex::default(),
+            callers: Mutex::default(),
             round_trip: Mutex::default(),
             disk: Arc::default(),
             this: this.clone(),
@@ -143,7 +153,11 @@ impl Peers {
     fn tick(&self) {
         let mut round_trip = Duration::ZERO;
         let mut disk_waits = Vec::new();
-        for (pod, peer) in &*self.others.lock() {
+        let mut others = self.others.lock();
+        others.retain(|_, peer| {
+            TICK * peer.unasked_ticks.fetch_add(1, Ordering::Relaxed) < UNASKED_MAX
+        });
+        for (pod, peer) in &*others {
             let mut health = peer.health.lock();
             let was_answering = health.is_answering();
             health.tick();
@@ -154,6 +168,7 @@ impl Peers {
                 tracing::info!(%pod, "peer stopped answering");
             }
         }
+        drop(others);
         *self.round_trip.lock() = round_trip.min(ROUND_TRIP_MAX);
         self.disk.tick(&mut disk_waits);
     }
@@ -167,7 +182,7 @@ impl Peers {
         &self.pod
     }
 
-    /// Starts to monitor `pod`.
+    /// Starts to monitor `pod`, or goes on with that for half a minute.
     pub fn watch(&self, pod: &PodName) {
         self.peer(pod);
     }
@@ -175,6 +190,7 @@ impl Peers {
     fn peer(&self, pod: &PodName) -> Arc<Peer> {
         let mut peers = self.others.lock();
         if let Some(peer) = peers.get(pod) {
+            peer.unasked_ticks.store(0, Ordering::Relaxed);
             return peer.clone();
         }
         let link = Arc::new(Link::new(pod.clone(), self.this.clone(), Purpose::Raft));
@@ -182,6 +198,7 @@ impl Peers {
             link,
             health: Mutex::new(Health::unknown(Instant::now())),
             wants_full_ping: AtomicBool::new(false),
+            unasked_ticks: AtomicU32::new(0),
         });
         peers.insert(pod.clone(), peer.clone());
         if pod != &self.pod {
@@ -195,6 +212,11 @@ impl Peers {
         peer
     }
 
+    /// Unlike [`Self::peer`], this neither starts nor prolongs the pings. The pings themselves must use it, or they would never end.
+    fn watched(&self, pod: &PodName) -> Option<Arc<Peer>> {
+        self.others.lock().get(pod).cloned()
+    }
+
     /// The connection to `pod`.
     pub fn link(&self, pod: &PodName) -> Arc<Link> {
         self.peer(pod).link.clone()
@@ -206,14 +228,11 @@ impl Peers {
 
     /// The node ids and pods of all processes that have reported their status.
     pub fn known(&self) -> Vec<ReplicaId> {
-        let peers = self.others.lock();
-        let known = peers.iter().filter_map(|(pod, peer)| {
-            let health = peer.health.lock();
-            Some(ReplicaId {
-                node: health.node()?,
-                pod: pod.clone(),
-            })
-        });
+        let mut nodes = self.callers.lock().clone();
+        for (pod, peer) in &*self.others.lock() {
+            nodes.extend(peer.health.lock().node().map(|node| (pod.clone(), node)));
+        }
+        let known = nodes.into_iter().map(|(pod, node)| ReplicaId { node, pod });
         known.collect()
     }
 
@@ -303,15 +322,19 @@ impl Peers {
     }
 
     fn record_message(&self, pod: &PodName, status: Option<pb::PodStatus>) {
-        let peer = self.peer(pod);
-        let mut health = peer.health.lock();
-        health.record_message(status, Instant::now());
+        if let Some(status) = &status {
+            self.callers.lock().insert(pod.clone(), status.node);
+        }
+        if let Some(peer) = self.watched(pod) {
+            peer.health.lock().record_message(status, Instant::now());
+        }
     }
 
     /// The status of this process for the pod `to`.
     fn status(&self, to: Option<&PodName>, size: PingSize) -> pb::PodStatus {
         let millis = |wait: Duration| u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
-        let unanswered_for = to.map(|pod| self.look(pod, Health::unanswered_for));
+        let unanswered_for =
+            (to.and_then(|pod| self.watched(pod))).map(|it| it.health.lock().unanswered_for());
         let unreadable = self.unreadable.lock();
 
         pb::PodStatus {
@@ -385,5 +408,32 @@ impl fmt::Debug for Peers {
             .field("pod", &self.pod)
             .field("node", &self.node)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pod_is_pinged_only_while_something_asks_about_it() {
+        let [own, shared, former] = ["p-0", "p-1", "p-2"].map(|it| it.parse::<PodName>().unwrap());
+        let peers = Peers::new(own, 7, 1, Box::new(|_| None));
+        peers.watch(&former);
+        let link = Arc::downgrade(&peers.link(&former));
+        for _ in 0..8 {
+            peers.watch(&shared);
+            // A pod of release 0.5 goes on pinging.
+            let status = pb::PodStatus {
+                node: 9,
+                ..pb::PodStatus::default()
+            };
+            peers.record_message(&former, Some(status));
+            peers.status(Some(&former), PingSize::Small);
+            sleep(Duration::from_secs(5)).await;
+        }
+        assert!(peers.watched(&shared).is_some());
+        assert!(peers.watched(&former).is_none() && link.upgrade().is_none());
+        assert!(peers.known().iter().any(|it| it.pod == former));
     }
 }

@@ -30,10 +30,11 @@ pub(super) struct Pinger {
 }
 
 impl Pinger {
-    /// Runs until the [`Peers`] are dropped.
+    /// Runs until the [`Peers`] are dropped, or no longer watch the pod.
     pub(super) async fn run(self) {
         for number in (1..=FULL_SIZE_EVERY).cycle() {
-            if self.peers.strong_count() == 0 {
+            let watched = self.peers.upgrade().and_then(|it| it.watched(&self.pod));
+            if !watched.is_some_and(|peer| Arc::ptr_eq(&peer, &self.peer)) {
                 return;
             }
             let is_wanted = self.peer.wants_full_ping.swap(false, Ordering::Relaxed);

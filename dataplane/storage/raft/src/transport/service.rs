@@ -97,6 +97,11 @@ fn received(
             }
         }
         if let Some(from) = &from {
+            // A new replica does not know its members yet. Pings alone start no pings, or two pods would never stop.
+            let is_for_group = |it: &pb::Request| !matches!(it.call, Some(Call::Ping(_)));
+            if frame.requests.iter().any(is_for_group) {
+                peers.watch(from);
+            }
             peers.record_message(from, None);
         }
         frame.requests

@@ -6,12 +6,15 @@ use std::time::Duration;
 
 use anabranch_domain::Bootstrap;
 use futures_util::future::join_all;
+use tokio::time::Instant;
 
 use crate::pod::background::in_background;
 use crate::{ShardHandle, ShardRegistry};
 
 /// The interval between two checks for shards without a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(150);
+/// How often the pods that share a shard with this one are named, so that their pings go on.
+const WATCH_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 pub struct Elections {
@@ -27,9 +30,17 @@ impl Elections {
     /// campaign one after the other.
     pub async fn lead_leaderless_shards(self) {
         let is_replicated = |bootstrap: &Bootstrap| *bootstrap != Bootstrap::SingleVoter;
+        let mut watched_at = Instant::now();
         loop {
+            let renews_watches = watched_at.elapsed() >= WATCH_INTERVAL;
+            if renews_watches {
+                watched_at = Instant::now();
+            }
             for stored in self.registry.registered_with(is_replicated) {
                 let shard = self.registry.shard(stored.uid, stored.initial_state);
+                if renews_watches {
+                    shard.group().watch_hosts();
+                }
                 self.check(shard).await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -1,5 +1,6 @@
 //! What this process has for one pod at one address: the connection that new calls use, and the means to replace it.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use anabranch_domain::PodName;
@@ -42,6 +43,8 @@ impl Connection {
 pub(super) struct Network {
     pub addresses: PodAddresses,
     pub connector: Arc<dyn Connector>,
+    /// The pods whose paths are being checked. They are no relays, so a pool that is slow everywhere gets no connections for trials.
+    pub late: Mutex<HashSet<PodName>>,
 }
 
 #[derive(Debug)]

@@ -88,6 +88,7 @@ impl ShardPods {
             network: Arc::new(Network {
                 addresses,
                 connector,
+                late: parking_lot::Mutex::default(),
             }),
             paths,
             links: Mutex::default(),

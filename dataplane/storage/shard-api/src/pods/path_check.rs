@@ -66,6 +66,7 @@ pub(super) async fn maintain(link: Arc<Link>) {
 
 async fn check(link: &Link) {
     let race = async {
+        let _late = Late::begin(link);
         tokio::select! {
             biased;
             _ = until_answer(link.channel()) => {}
@@ -79,6 +80,22 @@ async fn check(link: &Link) {
         // Nothing shows any longer that the link is at fault, and not the pod.
         info!(pod = %link.pod, "pod is unreachable through other pods too");
         link.switch_to(link.open(None));
+    }
+}
+
+/// Counts a pod as late for as long as this value exists.
+struct Late<'a>(&'a Link);
+
+impl<'a> Late<'a> {
+    fn begin(link: &'a Link) -> Self {
+        link.network.late.lock().insert(link.pod.clone());
+        Self(link)
+    }
+}
+
+impl Drop for Late<'_> {
+    fn drop(&mut self) {
+        self.0.network.late.lock().remove(&self.0.pod);
     }
 }
 
@@ -108,13 +125,15 @@ async fn other_path(link: &Link) -> PodChannel {
 }
 
 async fn until_relay_works(link: &Link) -> PodChannel {
-    let mut guesses = guess_relays(&link.pod, link.network.addresses.pods()).into_iter();
+    let guesses = guess_relays(&link.pod, link.network.addresses.pods());
     let mut tried = Vec::new();
     let mut trials = FuturesUnordered::new();
     loop {
-        let is_new = |relay: &PodName| !tried.contains(relay);
-        let named_by = link.named_by.lock().clone().filter(is_new);
-        if let Some(relay) = named_by.or_else(|| guesses.find(is_new)) {
+        let is_promising =
+            |relay: &PodName| !tried.contains(relay) && !link.network.late.lock().contains(relay);
+        let named_by = link.named_by.lock().clone();
+        let mut candidates = named_by.into_iter().chain(guesses.iter().cloned());
+        if let Some(relay) = candidates.find(is_promising) {
             tried.push(relay.clone());
             trials.push(if_steady(link.open(Some(relay)), PROBE_PAUSE));
         }

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use anabranch_domain::{HashKey, HighWatermark, Timestamp};
-use anabranch_store::entry::{BatchView, Entry, EntryError, EntryKind, KeyRing};
+use anabranch_store::entry::{BatchView, Entry, EntryError, EntryKind, HEADER_LEN, KeyRing};
 use bytes::Bytes;
 
 use crate::interface::position::{ReadLimits, Resume};
+
+/// The header of an entry, and the most that its other fields take in a message.
+const SLICE_OVERHEAD_BYTES: usize = HEADER_LEN + 40;
 
 #[derive(Clone, Copy, Debug)]
 pub struct StoredRecord<'a> {
@@ -112,6 +115,33 @@ impl ReadBatch {
             skip: slice.skip,
             take: slice.take,
         })
+    }
+
+    /// Removes entries from the end until the [`Self::slices`] fit into a message of `bytes_max`. The first one stays.
+    ///
+    /// The limits of a read count records, but a message has the whole entries in which the read begins and ends.
+    pub fn shorten_to_message(&mut self, bytes_max: usize) {
+        let mut bytes = 0;
+        let is_too_far = |slice: &DecodedSlice| {
+            bytes += slice.entry.payload().len() + SLICE_OVERHEAD_BYTES;
+            bytes > bytes_max
+        };
+        let kept = self.slices.iter().position(is_too_far);
+        let Some(kept) = kept
+            .map(|it| it.max(1))
+            .filter(|it| *it < self.slices.len())
+        else {
+            return;
+        };
+        let first_removed = &self.slices[kept];
+        self.next = Resume {
+            log_index: first_removed.entry.key().index,
+            ordinal: first_removed.first_ordinal + u64::from(first_removed.skip),
+        };
+        self.slices.truncate(kept);
+        self.records = self.slices.iter().map(|slice| slice.take as usize).sum();
+        let payloads = self.slices.iter().map(|slice| slice.entry.payload().len());
+        self.bytes = self.bytes.min(payloads.sum());
     }
 
     pub fn len(&self) -> usize {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anabranch_domain::load_meter::Read;
 use anabranch_domain::{ShardPhase, ShardUid, Timestamp};
+use anabranch_net::MESSAGE_BYTES_MAX;
 use anabranch_raft::Journal;
 use anabranch_shard_api::proto::read_response::Outcome;
 use anabranch_shard_api::{
@@ -21,6 +22,8 @@ use crate::read::past_trimmed;
 
 /// A healthy follower learns of a commit within 400 ms, and usually within a few.
 const LEADER_END_WAIT_MAX: Duration = Duration::from_millis(500);
+/// Leaves room for the other fields of a response.
+const BATCH_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (64 << 10);
 
 /// One `Read` at one replica.
 pub(super) struct ReadCall<'a> {
@@ -41,17 +44,34 @@ impl ReadCall<'_> {
         if let Some(end) = request.leader_end {
             self.wait_for(end).await?;
         }
-        let limits = messages::limits_from(request);
-        let batch = self
+        if request.is_only_from_volume {
+            self.check_on_volume().await?;
+        }
+        let mut limits = messages::limits_from(request);
+        limits.bytes_max = limits.bytes_max.min(BATCH_BYTES_MAX);
+        let mut batch = self
             .served
             .read_from(self.slot, self.handle, self.from, limits, mode)
             .await?;
+        batch.shorten_to_message(BATCH_BYTES_MAX);
         if mode.reader == Reader::Polling {
             let shard = self.slot.shard.borrowed();
             self.served
                 .charge_read(shard, batch.counted_bytes(), batch.len() as u64);
         }
         Ok(Outcome::Batch(messages::batch_to(&batch)))
+    }
+
+    /// Fails if the read would begin in the bucket.
+    async fn check_on_volume(&self) -> Result<(), ReadError> {
+        let journal = self.handle.journal();
+        let start = self.handle.locate(self.from).await?;
+        let on_volume = past_trimmed(journal, start).await?;
+        if start.ordinal < on_volume.ordinal && journal.cold_range().is_some() {
+            let text = "only the bucket has these records";
+            return Err(ReadError::Unavailable(text.to_owned()));
+        }
+        Ok(())
     }
 
     /// `None` leaves the read to this replica, which then also reports any error.

@@ -124,7 +124,7 @@ impl ShardServer {
             && !is_internal
             && let Some(tier) = registry.tier()
             && let Some(shard) = registry.known(uid)
-            && !Box::pin(tier.release_log(shard.group())).await
+            && !Box::pin(tier.release_log(shard.group(), registry.clock().now())).await
         {
             let reason =
                 "the log stays, because the bucket cannot be listed or lacks some of its records";

@@ -7,13 +7,13 @@ use anabranch_bucket::{Bucket, Faults, MemoryBackend};
 use anabranch_domain::InitialState;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::quota::Limits;
-use anabranch_shard_api::{AppendError, ReadFrom, ShardClient as _};
-use tokio::time::sleep;
+use anabranch_shard_api::{AppendError, ReadFrom, ReplicaSelector, ShardClient as _};
+use tokio::time::{Instant, sleep};
 
 use super::TierTarget;
 use super::tier_test::{DOWN, SETTINGS};
 use crate::Tiering;
-use crate::tests::replica_selector_test::replicated;
+use crate::tests::replica_selector_test::{replicated, subscribe};
 use crate::tests::serving_test::{Cluster, connected};
 
 /// The leader has the only record in the bucket.
@@ -39,7 +39,7 @@ async fn a_bucket_that_is_down_or_slow_does_not_make_the_gateway_forget_the_lead
     let (cluster, shard, backend) = tiered().await;
     let reads = async {
         backend.set_faults(DOWN);
-        assert!(cluster.read(&shard).await.is_err());
+        assert_eq!(cluster.read(&shard).await.expect("of a follower"), ["a"]);
         // The search takes three requests, which is longer than the gateway waits for a replica.
         let delay = Duration::from_millis(600);
         backend.set_faults(Faults {
@@ -58,6 +58,24 @@ async fn a_bucket_that_is_down_or_slow_does_not_make_the_gateway_forget_the_lead
     tokio::select! {
         () = reads => {}
         () = forgotten => panic!("the next put would go to a follower"),
+    }
+}
+
+#[tokio::test]
+async fn followers_serve_the_records_that_the_leader_cannot_get_from_the_bucket() {
+    let hangs = Faults {
+        delay: Duration::from_hours(1),
+        ..Faults::default()
+    };
+    for faults in [DOWN, hangs] {
+        let (cluster, shard, backend) = tiered().await;
+        backend.set_faults(faults);
+        assert_eq!(cluster.read(&shard).await.expect("read"), ["a"]);
+        let mut selector = ReplicaSelector::from_replicas(&[], 0, 0, Instant::now());
+        assert_eq!(subscribe(&cluster, &shard, &mut selector, 1).await, ["a"]);
+        let from = ReadFrom::Timestamp(shard.created);
+        let located = cluster.shards.locate(&cluster.stream, &shard, from).await;
+        assert_eq!(located.expect("found").ordinal, 0);
     }
 }
 

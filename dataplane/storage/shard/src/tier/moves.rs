@@ -4,18 +4,19 @@
 //! Three moves can replace all replicas long before the local retention ends. So each move lists the chunks again, and relies
 //! on no earlier listing. It does not download them, because leaders have read each chunk back after its upload.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use anabranch_bucket::CHUNKS_PAGE;
 use anabranch_domain::shard_state::RecentCalls;
-use anabranch_domain::tiering::covered_end;
+use anabranch_domain::tiering::{Space, covered_end};
 use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_raft::{Group, InBucket};
 use anabranch_store::LogError;
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::upload::has_local_records;
+use super::upload::{Backlog, has_local_records};
 use super::{Tier, TierError, local};
 
 /// How long a step of a move waits for the bucket. It is less than the operator waits for the step.
@@ -86,9 +87,10 @@ impl Tier {
     }
 
     /// Whether the log of a removed replica may be deleted. The remaining replicas may have left its entries in the bucket, so
-    /// it stays until a listing shows no gap. Do not ask for the log of an internal shard, which each replica has in full.
-    pub(crate) async fn release_log(&self, group: &Group) -> bool {
-        match timeout(TIMEOUT, self.fill_all_gaps(group)).await {
+    /// it stays until a listing shows no gap, and no missing end. Do not ask for the log of an internal shard, which each replica
+    /// has in full.
+    pub(crate) async fn release_log(&self, group: &Group, now: Timestamp) -> bool {
+        match timeout(TIMEOUT, self.fill_all_gaps(group, now)).await {
             Ok(Ok(is_complete)) => is_complete,
             // A log that is damaged, or has another history, can fill no gap.
             Ok(Err(TierError::Diverged(_) | TierError::Log(LogError::Destroyed))) => true,
@@ -98,7 +100,7 @@ impl Tier {
     }
 
     /// Uploads the local entries that are missing before a chunk. Returns whether no such gap is left.
-    async fn fill_all_gaps(&self, group: &Group) -> Result<bool, TierError> {
+    async fn fill_all_gaps(&self, group: &Group, now: Timestamp) -> Result<bool, TierError> {
         let journal = group.journal();
         let shard = journal.shard();
         journal.load().await?;
@@ -113,7 +115,7 @@ impl Tier {
                 .whole_chunks(shard, rest.start, CHUNKS_PAGE)
                 .await?;
             let Some(next) = chunks.first() else {
-                break;
+                return Ok(!self.is_upload_due(group, rest, now).await?);
             };
             let unverified = self.state.lock().unverified_gaps.get(&shard).copied();
             for chunk in &chunks {
@@ -135,5 +137,22 @@ impl Tier {
             }
         }
         Ok(true)
+    }
+
+    /// Whether a leader uploads the entries `indexes`, which follow the last chunk. If so, it either has yet to do that, or the
+    /// bucket has lost them. If not, it has never uploaded them, so each new replica has copied them.
+    ///
+    /// A removed replica does not upload them itself, because no later chunk shows that they are of the shard's history.
+    async fn is_upload_due(
+        &self,
+        group: &Group,
+        indexes: Range<u64>,
+        now: Timestamp,
+    ) -> Result<bool, LogError> {
+        let journal = group.journal();
+        let end = journal.high_watermark().ok_or(LogError::Reloading)?;
+        let waiting = Backlog::of(group, indexes).await?.waiting(journal, end);
+        let policy = self.policy(journal.shard(), Space::Enough, now);
+        Ok(policy.is_upload_due(&waiting))
     }
 }

@@ -33,6 +33,28 @@ async fn first_copied(server: &Server) -> u64 {
     in_bucket.map_or(0, |it| it.last_index + 1)
 }
 
+async fn is_released(server: &Server) -> bool {
+    let now = server.registry.clock().now();
+    server.tier().release_log(server.shard().group(), now).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_replica_keeps_its_log_if_the_last_chunks_or_all_are_lost() {
+    let (server, chunks) = uploaded().await;
+    assert!(is_released(&server).await);
+    for lost in [&chunks[2..], &chunks[..2]] {
+        for chunk in lost {
+            server.backend.remove(&chunk.to_string());
+        }
+        assert!(!is_released(&server).await);
+    }
+
+    // No leader has uploaded so few records, so they were copied.
+    let quiet = Server::new();
+    quiet.append(0..1).await;
+    assert!(is_released(&quiet).await);
+}
+
 #[tokio::test(start_paused = true)]
 async fn entries_are_copied_while_their_calls_may_be_retried() {
     let (server, old) = uploaded().await;
@@ -72,7 +94,7 @@ async fn everything_is_copied_in_a_pause_in_an_outage_and_for_replicated_state()
     for faults in [DOWN, hangs] {
         server.backend.set_faults(faults);
         assert_eq!(first_copied(&server).await, 0);
-        assert!(!server.tier().release_log(server.shard().group()).await);
+        assert!(!is_released(&server).await);
     }
     server.backend.set_faults(Faults::default());
     assert!(first_copied(&server).await > 0);
@@ -116,9 +138,9 @@ async fn a_removed_replica_keeps_its_log_until_it_has_filled_the_gaps() {
         delay,
         ..Faults::default()
     });
-    assert!(!server.tier().release_log(server.shard().group()).await);
+    assert!(!is_released(&server).await);
     server.backend.set_faults(Faults::default());
-    assert!(server.tier().release_log(server.shard().group()).await);
+    assert!(is_released(&server).await);
     assert_eq!(
         covered_end(&chunks_in(&server.backend), 0),
         covered_end(&chunks, 0)
@@ -129,10 +151,11 @@ async fn a_removed_replica_keeps_its_log_until_it_has_filled_the_gaps() {
 async fn a_gap_keeps_the_log_after_a_restart_and_is_not_filled_in_a_pause() {
     let (server, chunks) = uploaded().await;
     let server = server.restarted().await;
+    Tiering::of(&server.registry).set_local_retentions([(SHARD, DAY)].into());
     server.tier().pause(Some("not claimed".to_owned()));
-    assert!(server.tier().release_log(server.shard().group()).await);
+    assert!(is_released(&server).await);
     server.backend.remove(&chunks[0].to_string());
-    assert!(!server.tier().release_log(server.shard().group()).await);
+    assert!(!is_released(&server).await);
     assert_eq!(chunks_in(&server.backend), chunks[1..]);
 }
 
@@ -148,7 +171,7 @@ async fn an_interrupted_upload_into_a_gap_is_read_back_before_the_log_is_release
         .unverified_gaps
         .insert(SHARD, first);
     damage(&server.backend, chunks[1]);
-    assert!(server.tier().release_log(server.shard().group()).await);
+    assert!(is_released(&server).await);
     assert_eq!(server.backend.objects(), intact);
 }
 

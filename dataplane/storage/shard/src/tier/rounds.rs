@@ -167,6 +167,16 @@ impl Tier {
         })
     }
 
+    pub(super) fn policy(&self, shard: ShardUid, space: Space, now: Timestamp) -> TierPolicy {
+        let own_retention = self.state.lock().local_retentions.get(&shard).copied();
+        TierPolicy {
+            local_retention: own_retention.unwrap_or(self.settings.local_retention),
+            space,
+            now,
+            chunk_bytes: self.settings.chunk_bytes,
+        }
+    }
+
     /// Forgets the shards that are not among `targets`, and updates the metric of the bytes that wait for their upload.
     fn tidy_up(&self, registry: &ShardRegistry, targets: &[TierTarget]) {
         let known: HashSet<_> = targets.iter().map(|it| it.shard).collect();
@@ -205,7 +215,6 @@ impl Tier {
         let shard = context.registry.shard(target.shard, target.initial_state);
 
         let mut progress;
-        let own_retention;
         let is_stopped;
         {
             let is_closed = is_closed(shard.group());
@@ -218,7 +227,6 @@ impl Tier {
                 .get(&target.shard)
                 .cloned()
                 .unwrap_or_default();
-            own_retention = state.local_retentions.get(&target.shard).copied();
             // The chunks of a log that is behind a restore point would mix with the tails of that point.
             let is_behind_point = state.losses.get(&target.shard) == Some(&Evidence::Round);
             is_stopped = state.paused.is_some() || is_behind_point;
@@ -235,12 +243,7 @@ impl Tier {
         }
 
         progress.last_offload_round = target.may_leave_volume.then_some(context.now);
-        let policy = TierPolicy {
-            local_retention: own_retention.unwrap_or(self.settings.local_retention),
-            space: context.space,
-            now: context.now,
-            chunk_bytes: self.settings.chunk_bytes,
-        };
+        let policy = self.policy(target.shard, context.space, context.now);
         let mut round = Round::default();
         let mut worked = self
             .work(&shard, target, policy, &mut progress, &mut round)

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anabranch_bucket::{BucketError, build_chunk};
 use anabranch_domain::tiering::{ChunkName, Space, TierPolicy, Waiting};
-use anabranch_domain::{ShardPhase, Timestamp};
+use anabranch_domain::{HighWatermark, ShardPhase, Timestamp};
 use anabranch_raft::{Group, Journal};
 use anabranch_store::LogError;
 
@@ -88,7 +88,7 @@ fn appended_bytes(journal: &Journal) -> u64 {
 }
 
 impl Backlog {
-    async fn of(group: &Group, indexes: Range<u64>) -> Result<Self, LogError> {
+    pub(super) async fn of(group: &Group, indexes: Range<u64>) -> Result<Self, LogError> {
         let appended_bytes = appended_bytes(group.journal());
         let first = local::intact_header(group, indexes.start).await?;
         Ok(Self {
@@ -97,6 +97,15 @@ impl Backlog {
             bytes: local::estimate_bytes(group.journal(), indexes).await?,
             appended_bytes,
         })
+    }
+
+    pub(super) fn waiting(self, journal: &Journal, end: HighWatermark) -> Waiting {
+        Waiting {
+            records: end.next_ordinal.saturating_sub(self.first_ordinal),
+            bytes: self.bytes(journal),
+            since: self.since,
+            is_closed: end.phase == ShardPhase::Closed,
+        }
     }
 
     /// The size of the entries now, including those that were appended since the estimate.
@@ -224,12 +233,7 @@ impl Tier {
                     .backlog
                     .insert(Backlog::of(group, indexes.clone()).await?),
             };
-            let waiting = Waiting {
-                records: end.next_ordinal.saturating_sub(backlog.first_ordinal),
-                bytes: backlog.bytes(journal),
-                since: backlog.since,
-                is_closed: end.phase == ShardPhase::Closed,
-            };
+            let waiting = backlog.waiting(journal, end);
             let is_due = policy.is_upload_due(&waiting) || uploaded.gap_end.is_some();
             if !is_due || uploaded.unlisted_at.is_some() {
                 return Ok(false);

@@ -176,7 +176,8 @@ impl ShardClient for RemoteShards {
             freshness: Freshness::Current,
         };
         let served = self.read_through_leader(stream, shard, from, limits, mode);
-        Ok(served.await?.batch)
+        let batch = served.await?.batch;
+        Ok((self.past_slow_bucket(stream, shard, batch, limits, reader)).await)
     }
 
     /// Moves on to the next replica if this one does not respond or fell behind.
@@ -217,7 +218,8 @@ impl ShardClient for RemoteShards {
                     {
                         debug!(shard = %shard.id, %pod, "replica fell behind, subscription moves to another one");
                     }
-                    return Ok(batch);
+                    let reading = self.past_slow_bucket(stream, shard, batch, limits, mode.reader);
+                    return Ok(reading.await);
                 }
                 Err(failed) => {
                     debug!(shard = %shard.id, %pod, %failed, "read failed, subscription moves to another replica");
@@ -225,8 +227,9 @@ impl ShardClient for RemoteShards {
                 }
             }
         }
-        self.follow_leader(selector, stream, shard, from, limits, mode)
-            .await
+        let reading = self.follow_leader(selector, stream, shard, from, limits, mode);
+        let batch = reading.await?;
+        Ok((self.past_slow_bucket(stream, shard, batch, limits, mode.reader)).await)
     }
 
     async fn admit_iterator(&self, stream: &Stream, shard: &Shard) -> Result<(), ReadError> {

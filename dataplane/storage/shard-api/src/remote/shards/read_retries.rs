@@ -32,7 +32,8 @@ pub(super) struct Answer<T> {
 }
 
 impl RemoteShards {
-    /// Calls the shard's leader. If no replica can respond with the requested freshness in time, calls any replica.
+    /// Calls the shard's leader. If no replica can respond with the requested freshness in time, or the leader cannot read, calls
+    /// any replica.
     pub(super) async fn call_with_freshness<T, F>(
         &self,
         shard: &Shard,
@@ -47,13 +48,15 @@ impl RemoteShards {
         let response = self
             .call_with_retries(shard, Some(freshness), |client| call(client, requested))
             .await?;
-        if response.redirect().is_none() {
+        let reason = response.refused().map(pb::Refused::reason);
+        let has_failed = reason == Some(Reason::Failed) && shard.replicas.len() > 1;
+        if response.redirect().is_none() && !has_failed {
             return Ok(Answer {
                 response,
                 may_be_behind: false,
             });
         }
-        debug!(shard = %shard.id, "no leader found, reading from any replica");
+        debug!(shard = %shard.id, "no leader has served the read, reading from any replica");
         let any =
             self.call_with_retries(shard, None, |client| call(client, pb::Freshness::Applied));
         Ok(Answer {

@@ -105,6 +105,45 @@ impl RemoteShards {
         }
     }
 
+    /// Replaces an empty `batch` of a replica that waits for the bucket, if another replica has the records on its volume. After a
+    /// move, only the new replica lacks them.
+    pub(super) async fn past_slow_bucket(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        batch: ReadBatch,
+        limits: ReadLimits,
+        reader: Reader,
+    ) -> ReadBatch {
+        let is_waiting = batch.is_empty() && !batch.is_at_end() && limits.records_max > 0;
+        if !is_waiting || shard.replicas.len() < 2 {
+            return batch;
+        }
+        // The leader has admitted the poll already.
+        let is_poll = reader == Reader::Polling;
+        let reader = if is_poll {
+            Reader::DelegatedPoll
+        } else {
+            reader
+        };
+        let from = ReadFrom::Resume(batch.next);
+        let request = pb::ReadRequest {
+            is_only_from_volume: true,
+            ..read_request(&stream.name, shard, from, limits, reader)
+        };
+        for pod in &shard.replicas {
+            let read = self.read_once(pod, shard, request.clone()).await;
+            if let Some(mut found) = read.ok().filter(|found| !found.is_empty()) {
+                found.may_be_behind = true;
+                if is_poll {
+                    self.near.charge(shard, Some(&found)).await;
+                }
+                return found;
+            }
+        }
+        batch
+    }
+
     /// The next read of a subscription or a search for which `selector` has no replica.
     pub(super) async fn follow_leader(
         &self,

@@ -175,3 +175,20 @@ def test_a_copied_or_moved_directory_warns_until_the_next_start(server, new_stre
     server.data_dir = server.scratch / "restored"
     subprocess.run([binary(), "restore", backup, "--data-dir", server.data_dir], check=True, timeout=60)
     assert problems(server.start(), stream) == []
+
+
+def test_regrouping_that_keeps_failing_shows_in_the_status_and_the_metrics(new_stream):
+    with Server(env={"ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-regroup-before-sync=return(enospc)"}) as server:
+        stream, kinesis = new_stream(server, 16), k.client(server)
+        records = [{"PartitionKey": str(number), "Data": os.urandom(1000)} for number in range(100)]
+
+        def put_and_look() -> bool:
+            for _ in range(20):
+                assert not kinesis.put_records(StreamName=stream, Records=records)["FailedRecordCount"]
+            return any("by shard keeps failing" in it for it in problems(server, stream))
+
+        k.eventually(put_and_look, seconds=60, what="the warning")
+        metrics = server.metrics().splitlines()
+        for name in ("anabranch_store_regroup_failures", "anabranch_store_regroup_waiting_bytes"):
+            (line,) = [it for it in metrics if it.startswith(name)]
+            assert int(line.split()[1]) > 1

@@ -23,6 +23,7 @@ pub(crate) fn admin(shards: &Shards, registry: Registry) -> Admin {
             metrics.set_damage(damage.found, damage.replaced);
             let sent = logs.follower_throttle().take_sent_bytes();
             metrics.catch_up_bytes.inc_by(sent);
+            metrics.set_regrouping(store.regrouping());
             match store.usage() {
                 Ok(usage) => metrics.set_usage(&usage),
                 Err(failed) => warn!(%failed, "cannot read the disk usage"),

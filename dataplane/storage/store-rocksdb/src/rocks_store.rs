@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use anabranch_domain::ShardUid;
 use anabranch_store::{
-    CommitCallback, Family, KeyRange, Order, Reserve, Store, StoreError, StoreObserver, Unwritable,
-    Usage, WriteSet, failpoints,
+    CommitCallback, Family, KeyRange, Order, Regrouping, Reserve, Store, StoreError, StoreObserver,
+    Unwritable, Usage, WriteSet, failpoints,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -56,6 +56,7 @@ pub struct RocksStore {
     unreleased: Mutex<Vec<Remains>>,
     /// The size of the entries of each shard.
     log_bytes: Arc<Mutex<BTreeMap<u128, u64>>>,
+    regrouping: Arc<Mutex<Regrouping>>,
     observer: Option<Arc<dyn StoreObserver>>,
     committer: CommitsOn,
     data_dir: Arc<DataDir>,
@@ -105,6 +106,7 @@ impl RocksStore {
         receipt.confirm(directory, log.written())?;
         let log_bytes = Arc::new(Mutex::new(BTreeMap::new()));
         index.contents.take_sizes(&mut log_bytes.lock());
+        let regrouping = Arc::default();
         let committer = Committer {
             regrouper: Regrouper::new(
                 Arc::clone(&files),
@@ -112,6 +114,7 @@ impl RocksStore {
                 directory,
                 log.position().segment,
                 options.regroup_bytes,
+                Arc::clone(&regrouping),
             ),
             log_bytes: Arc::clone(&log_bytes),
             log,
@@ -144,6 +147,7 @@ impl RocksStore {
             health,
             unreleased: Mutex::default(),
             log_bytes,
+            regrouping,
             observer: options.observer.clone(),
             committer,
             data_dir,
@@ -317,6 +321,10 @@ impl Store for RocksStore {
     fn log_bytes(&self, shard: ShardUid) -> u64 {
         let shard = u128::from_be_bytes(shard.to_bytes());
         self.log_bytes.lock().get(&shard).copied().unwrap_or(0)
+    }
+
+    fn regrouping(&self) -> Regrouping {
+        *self.regrouping.lock()
     }
 
     fn usage(&self) -> Result<Usage, StoreError> {

@@ -32,5 +32,5 @@ pub use log_error::LogError;
 pub use memory::MemoryStore;
 pub use observer::{GroupCommitStats, StoreObserver};
 pub use store::{CommitCallback, Order, Store, commit};
-pub use usage::{Reserve, Usage};
+pub use usage::{Regrouping, Reserve, Usage};
 pub use write_set::{Operation, WriteSet};

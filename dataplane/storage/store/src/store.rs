@@ -6,7 +6,7 @@ use anabranch_domain::ShardUid;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use crate::{Family, KeyRange, StoreError, Unwritable, Usage, WriteSet};
+use crate::{Family, KeyRange, Regrouping, StoreError, Unwritable, Usage, WriteSet};
 
 /// Called once, on the commit thread. It must be short and must not call the store.
 pub type CommitCallback = Box<dyn FnOnce(Result<(), StoreError>) + Send>;
@@ -71,6 +71,11 @@ pub trait Store: Send + Sync + 'static {
     fn log_bytes(&self, shard: ShardUid) -> u64;
 
     fn usage(&self) -> Result<Usage, StoreError>;
+
+    /// Never blocks.
+    fn regrouping(&self) -> Regrouping {
+        Regrouping::default()
+    }
 }
 
 /// Writes `set` and waits until it is durable.

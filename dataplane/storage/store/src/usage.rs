@@ -20,3 +20,12 @@ pub struct Usage {
     pub reserve_bytes: u64,
     pub reserve: Reserve,
 }
+
+/// How well the store keeps up with sorting its small entries by shard.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Regrouping {
+    /// The size of the entries that wait for it.
+    pub waiting_bytes: u64,
+    /// The jobs that have failed since the last one that succeeded.
+    pub failures: u32,
+}

@@ -1,10 +1,13 @@
 //! Collects the problems of this process and of its shards, for the status of their streams.
 
 use anabranch_shard_api::ServerProblem;
-use anabranch_store::Unwritable;
+use anabranch_store::{Regrouping, Unwritable};
 
 use crate::ShardRegistry;
 use crate::health::faults::SUPERSEDED;
+
+/// A busy store that keeps up has a few segments that wait for regrouping, which is far less.
+const REGROUP_WAITING_BYTES_MAX: u64 = 8 << 30;
 
 /// The problems that stop the store from writing, or individual shards from working.
 pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
@@ -17,6 +20,7 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
     } else {
         problems.extend(registry.budget().problem());
     }
+    problems.extend(of_regrouping(registry.store().regrouping()));
     if faults.is_superseded() {
         let advice = "Send the clients to the installation that was restored from the bucket.";
         problems.push(ServerProblem::error(
@@ -54,6 +58,27 @@ fn of_broken_invariant(invariant: &str) -> ServerProblem {
         format!("This replica has stopped, because an invariant was broken: {invariant}."),
         "This is a bug in Anabranch. Report it with the log of the process, and restart the process.",
     )
+}
+
+/// A single failure is no problem, because the next attempt follows within seconds.
+fn of_regrouping(regrouping: Regrouping) -> Option<ServerProblem> {
+    let (state, advice) = if regrouping.failures > 1 && regrouping.waiting_bytes > 0 {
+        (
+            "keeps failing",
+            "No record is lost. Read the cause in the log. The store tries again with each full segment, and at least hourly.",
+        )
+    } else if regrouping.waiting_bytes > REGROUP_WAITING_BYTES_MAX {
+        (
+            "is more than 8 GiB behind",
+            "It catches up when the disk has spare bandwidth and free space.",
+        )
+    } else {
+        return None;
+    };
+    let text = format!(
+        "Sorting the records on the disk by shard {state}, so older records are slower to read."
+    );
+    Some(ServerProblem::warning(text, advice))
 }
 
 fn of_store(why: &Unwritable) -> ServerProblem {

@@ -1,7 +1,7 @@
 //! Metrics of the store: duration and size of group commits, and disk usage.
 
 use anabranch_process::LATENCY_BUCKETS_SECONDS;
-use anabranch_store::{GroupCommitStats, Reserve, StoreObserver, Usage};
+use anabranch_store::{GroupCommitStats, Regrouping, Reserve, StoreObserver, Usage};
 use prometheus::{
     Histogram, IntCounter, IntGauge, Registry, register_histogram_with_registry,
     register_int_counter_with_registry, register_int_gauge_with_registry,
@@ -21,6 +21,8 @@ pub struct StoreMetrics {
     low: IntGauge,
     damaged: IntGauge,
     replaced: IntGauge,
+    regroup_waiting_bytes: IntGauge,
+    regroup_failures: IntGauge,
     /// Bytes read for lagging followers.
     pub catch_up_bytes: IntCounter,
     /// Bytes verified by the scrubber.
@@ -90,6 +92,14 @@ impl StoreMetrics {
                 "anabranch_store_replaced_entries",
                 "Damaged log entries replaced from another replica since the process started",
             )?,
+            regroup_waiting_bytes: gauge(
+                "anabranch_store_regroup_waiting_bytes",
+                "Bytes of small entries that are not sorted by shard yet, and so are slower to read",
+            )?,
+            regroup_failures: gauge(
+                "anabranch_store_regroup_failures",
+                "Failed attempts to sort entries by shard since the last one that succeeded",
+            )?,
             catch_up_bytes: counter(
                 "anabranch_store_catch_up_bytes_total",
                 "Bytes sent to lagging followers from the logs on disk",
@@ -109,6 +119,12 @@ impl StoreMetrics {
     pub fn set_damage(&self, found: u64, replaced: u64) {
         self.damaged.set(gauge(found));
         self.replaced.set(gauge(replaced));
+    }
+
+    pub fn set_regrouping(&self, regrouping: Regrouping) {
+        self.regroup_waiting_bytes
+            .set(gauge(regrouping.waiting_bytes));
+        self.regroup_failures.set(regrouping.failures.into());
     }
 
     /// Sets the disk usage.

@@ -22,7 +22,8 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use anabranch_store::{StoreError, failpoints};
+use anabranch_store::{Regrouping, StoreError, failpoints};
+use parking_lot::Mutex;
 use tracing::{debug, warn};
 
 use self::job::{Job, Regrouped, Source};
@@ -45,7 +46,11 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time from one job for the backlog to the next, while there are puts. Such a job reads and writes about one segment, and puts
 /// speed it up, so one after the other would leave no bandwidth to readers. Without puts, [`Pace`] alone sees to that.
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(8);
+/// A job ends the open segment, whose space stays allocated. So the pause grows fourfold with each failure in a row.
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
+const FAILURE_PAUSE_MAX: Duration = Duration::from_hours(1);
+/// How often the entries that wait are counted, besides after each job.
+const COUNT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A fail-point.
 const BEFORE_REPLACE: &str = "store-regroup-before-replace";
@@ -64,6 +69,8 @@ pub(crate) struct Regrouper {
     /// After a failure.
     paused_until: Instant,
     backlog_at: Instant,
+    count_at: Instant,
+    progress: Arc<Mutex<Regrouping>>,
 }
 
 struct Running {
@@ -80,6 +87,7 @@ impl Regrouper {
         directory: u128,
         open: u64,
         memory_bytes: Option<usize>,
+        progress: Arc<Mutex<Regrouping>>,
     ) -> Self {
         Self {
             files,
@@ -91,6 +99,8 @@ impl Regrouper {
             slowdown: Slowdown::new(0, Instant::now()),
             paused_until: Instant::now(),
             backlog_at: Instant::now(),
+            count_at: Instant::now(),
+            progress,
         }
     }
 
@@ -117,11 +127,19 @@ impl Regrouper {
         } else {
             self.slowdown.count_pause(bytes, Instant::now());
         }
+        if self.recent.is_some() && self.count_at <= Instant::now() && !index.is_relocating() {
+            self.count_at = Instant::now() + COUNT_INTERVAL;
+            let waiting_bytes = self.planner(index).waiting_bytes();
+            self.progress.lock().waiting_bytes = waiting_bytes;
+        }
     }
 
     pub(crate) fn note_failure(&mut self, error: &StoreError) {
         warn!(%error, "regrouping failed: the records stay where they are");
-        self.paused_until = Instant::now() + FAILURE_PAUSE;
+        let mut progress = self.progress.lock();
+        let pause = FAILURE_PAUSE.saturating_mul(4_u32.saturating_pow(progress.failures));
+        self.paused_until = Instant::now() + pause.min(FAILURE_PAUSE_MAX);
+        progress.failures = progress.failures.saturating_add(1);
     }
 
     /// Lets the running job use the whole disk.
@@ -171,7 +189,8 @@ impl Regrouper {
     pub(crate) fn plan(&mut self, index: &Index, occasion: Occasion) -> Option<Vec<u64>> {
         self.recent.as_ref()?;
         let now = Instant::now();
-        if self.running.is_some() || index.is_regrouping() || now < self.paused_until {
+        let is_paused = now < self.paused_until && occasion != Occasion::SegmentFull;
+        if self.running.is_some() || index.is_regrouping() || is_paused {
             return None;
         }
         if occasion != Occasion::StartOrStop && !self.slowdown.allows_job() {
@@ -247,6 +266,7 @@ impl Regrouper {
         else {
             return Ok(());
         };
+        self.count_at = Instant::now();
         let result = thread.join().unwrap_or(Err(StoreError::Closed));
         if !index.is_reserved() {
             return Ok(());
@@ -262,6 +282,8 @@ impl Regrouper {
                     Ok(()) => {
                         debug!(?sources, "regrouped segments");
                         index.start_relocation(relocation, sources);
+                        self.progress.lock().failures = 0;
+                        self.paused_until = Instant::now();
                         return Ok(());
                     }
                     Err(error) if error.is_retryable() => error,

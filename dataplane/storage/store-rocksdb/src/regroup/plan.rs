@@ -50,6 +50,11 @@ impl Planner<'_> {
         (self.weight(&sources) >= enough || sources.len() == SOURCES_MAX).then_some(sources)
     }
 
+    pub(super) fn waiting_bytes(&self) -> u64 {
+        let scattered = self.occupancy.scattered(..);
+        scattered.map(|it| self.occupancy.of(it).live_bytes).sum()
+    }
+
     fn backlog_end(&self) -> u64 {
         self.open.saturating_sub(RECENT_NUMBERS)
     }

@@ -47,6 +47,8 @@ pub const STREAMS: &str = "anabranch.dev/streams";
 pub const STREAMS_READ_FROM: &str = "anabranch.dev/streams-read-from";
 /// Annotation of a shard pod's claim: the zone in which its pod has last run.
 pub const ZONE: &str = "anabranch.dev/zone";
+/// Annotation on a shard pod: the checksum of its template, without the part that depends on the size of the pool.
+pub const TEMPLATE_CHECKSUM: &str = "anabranch.dev/template-checksum";
 /// Annotation of a shard pod's claim: the storage class that replaces its volume. Empty for the default class.
 pub const REPLACE_VOLUME: &str = "anabranch.dev/replace-volume";
 /// Annotation of a `Pipe` that is applied to a single server: the port of its function's Runtime API.

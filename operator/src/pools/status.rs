@@ -20,7 +20,7 @@ use crate::health::conditions::{
 };
 use crate::health::{HealthReport, ShardWithFactor};
 use crate::resources::{selector_text, set_name};
-use crate::rollouts::{Rollout, is_ready};
+use crate::rollouts::{Rollout, is_ready, start_failure};
 
 /// Counts the ready pods themselves, because they keep running while their `StatefulSet` is recreated.
 pub(super) fn ready_pods(observed: &ObservedPool) -> u32 {
@@ -365,8 +365,16 @@ fn pods_are_ready(ready: u32, pods: u32) -> ConditionUpdate {
     ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
 }
 
-/// A pod that a quota or a policy denies is in no list of pods.
+/// Why a pod is not ready, as far as Kubernetes says. A pod that a quota or a policy denies is in no list of pods.
 fn missing_pods_hint(observed: &ObservedPool) -> String {
+    let unscheduled = observed.pods.iter().find_map(|pod| {
+        let has_node = pod.spec.as_ref().is_some_and(|it| it.node_name.is_some());
+        let reason = start_failure(pod).filter(|_| !has_node)?;
+        Some(format!("pod {} has no node ({reason})", pod.name_any()))
+    });
+    if let Some(text) = unscheduled {
+        return text;
+    }
     match &observed.creation_failure {
         Some(failure) => format!("a pod is missing, and the last error was: {failure}"),
         None => format!(

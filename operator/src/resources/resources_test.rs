@@ -126,11 +126,11 @@ fn the_topology_spread_follows_the_template() {
         (json!({ "topologySpread": "Disabled" }), ""),
         (
             json!({ "requiredZones": 3 }),
-            "hostname ScheduleAnyway, zone DoNotSchedule 3",
+            "hostname ScheduleAnyway, zone ScheduleAnyway, zone DoNotSchedule 1",
         ),
         (
             json!({ "topologySpread": "Disabled", "requiredZones": 2 }),
-            "zone DoNotSchedule 2",
+            "zone ScheduleAnyway, zone DoNotSchedule 2",
         ),
     ] {
         let template = template_of(spec, &[]);
@@ -140,11 +140,32 @@ fn the_topology_spread_follows_the_template() {
             let key = it["topologyKey"].as_str().and_then(|it| it.split_once('/'));
             let action = it["whenUnsatisfiable"].as_str().expect("an action");
             let words = [key.expect("a label").1, action].map(str::to_owned);
-            let zones = it.get("minDomains").map(Value::to_string);
-            words.into_iter().chain(zones).collect::<Vec<_>>().join(" ")
+            let limit = it.get("minDomains").map(|_| it["maxSkew"].to_string());
+            words.into_iter().chain(limit).collect::<Vec<_>>().join(" ")
         });
         assert_eq!(found.collect::<Vec<_>>().join(", "), expected);
     }
+}
+
+#[test]
+fn the_limit_of_a_zone_grows_with_the_pool_and_changes_no_checksum() {
+    let template = |image: &str, replicas| {
+        let mut pool = pool();
+        pool.spec = serde_json::from_value(json!({ "requiredZones": 3 })).expect("a spec");
+        let settings = [("shard-image".to_owned(), image.to_owned())];
+        let settings = Settings::from_config_map(&settings.into()).expect("settings");
+        stateful_set(&pool, &settings.shard_pods("a", "a"), replicas, "1Gi")["spec"]["template"]
+            .take()
+    };
+    let limit = |replicas| {
+        template("it", replicas)["spec"]["topologySpreadConstraints"][2]["maxSkew"].take()
+    };
+    assert_eq!([3, 4, 6, 9].map(limit), [1, 2, 2, 3]);
+    assert_eq!(template("it", 3)["metadata"], template("it", 9)["metadata"]);
+    assert_ne!(
+        template("it", 3)["metadata"],
+        template("new", 3)["metadata"]
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Builds the `StatefulSet` of a pool, which defines its pods and their volumes.
 
 use anabranch_crds::ShardPool;
+use anabranch_crds::labels::TEMPLATE_CHECKSUM;
 use anabranch_crds::pod_template::TopologySpread;
 use anabranch_net::InternalTlsMode;
 use kube::ResourceExt as _;
@@ -12,6 +13,7 @@ use super::{customize, metadata, pod_labels, resources_or, selector, set_name};
 
 const NODE: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
+const MORE_THAN_ALL_ZONES: u32 = 1_000;
 const KEYS_DIR: &str = "/etc/anabranch/encryption";
 const BUCKET_CA_DIR: &str = "/etc/anabranch/object-store";
 const CERTIFICATES_DIR: &str = "/etc/anabranch/internal-tls";
@@ -44,7 +46,7 @@ pub fn stateful_set(
             "updateStrategy": { "type": "OnDelete" },
             "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
             "selector": { "matchLabels": selector(&name) },
-            "template": pod_template(pool, settings),
+            "template": pod_template(pool, settings, replicas),
             "volumeClaimTemplates": [{
                 "metadata": { "name": "data", "labels": selector(&name) },
                 "spec": claim,
@@ -62,7 +64,7 @@ fn scrape_annotations() -> Value {
     })
 }
 
-fn pod_template(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
+fn pod_template(pool: &ShardPool, settings: &ShardPodSettings, replicas: u32) -> Value {
     let mut template = json!({
         "metadata": { "labels": pod_labels(&pool.name_any()), "annotations": scrape_annotations() },
         "spec": pod(pool, settings),
@@ -76,7 +78,36 @@ fn pod_template(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
     }
     let mut template = customize(template, &pool.spec.pods.settings, settings);
     spread(&mut template["spec"], pool);
+    if let Some(zones) = pool.spec.pods.required_zones {
+        let checksum = crc32fast::hash(format!("{template} {zones}").as_bytes());
+        template["metadata"]["annotations"][TEMPLATE_CHECKSUM] = json!(format!("{checksum:08x}"));
+        let constraints = member(&mut template["spec"], "topologySpreadConstraints");
+        add(
+            constraints,
+            zone_limit(pool, replicas.div_ceil(zones.max(1).into())),
+        );
+    }
     template
+}
+
+/// Allows `pods` of the pool in each zone.
+///
+/// An ordinary constraint compares a zone with the emptiest one, so a zone that is cordoned or down would keep a pod of another zone from
+/// its volume. With fewer zones than `minDomains`, the scheduler takes the emptiest one to have no pod, so the skew is a fixed limit.
+fn zone_limit(pool: &ShardPool, pods: u32) -> Value {
+    let mut limit = constraint(pool, ZONE, "DoNotSchedule");
+    limit["maxSkew"] = json!(pods.max(1));
+    limit["minDomains"] = json!(MORE_THAN_ALL_ZONES);
+    limit
+}
+
+fn constraint(pool: &ShardPool, key: &str, unsatisfiable: &str) -> Value {
+    json!({
+        "maxSkew": 1,
+        "topologyKey": key,
+        "whenUnsatisfiable": unsatisfiable,
+        "labelSelector": { "matchLabels": selector(&pool.name_any()) },
+    })
 }
 
 fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
@@ -158,14 +189,7 @@ fn tls_volume(tls: &MountedTls) -> Value {
 fn spread(pod: &mut Value, pool: &ShardPool) {
     let template = &pool.spec.pods;
     let pods = json!({ "matchLabels": selector(&pool.name_any()) });
-    let constraint = |key: &str, unsatisfiable: &str| {
-        json!({
-            "maxSkew": 1,
-            "topologyKey": key,
-            "whenUnsatisfiable": unsatisfiable,
-            "labelSelector": pods,
-        })
-    };
+    let constraint = |key, unsatisfiable| constraint(pool, key, unsatisfiable);
 
     let mut constraints = Vec::new();
     match template.topology_spread {
@@ -180,14 +204,8 @@ fn spread(pod: &mut Value, pool: &ShardPool) {
         let rules = member(rules, "requiredDuringSchedulingIgnoredDuringExecution");
         add(rules, json!({ "topologyKey": NODE, "labelSelector": pods }));
     }
-    if let Some(zones) = template.required_zones {
-        let mut required = constraint(ZONE, "DoNotSchedule");
-        required["minDomains"] = Value::from(zones);
-        // A zone whose nodes the pods do not tolerate would otherwise count as an empty one.
-        required["nodeTaintsPolicy"] = Value::from("Honor");
-        constraints.push(required);
-    } else if template.topology_spread != TopologySpread::Disabled {
-        // Some clusters have no zones.
+    // Only a preference, because some clusters have no zones.
+    if template.required_zones.is_some() || template.topology_spread != TopologySpread::Disabled {
         constraints.push(constraint(ZONE, "ScheduleAnyway"));
     }
     if !constraints.is_empty() {

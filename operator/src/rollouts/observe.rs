@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use anabranch_crds::labels::TEMPLATE_CHECKSUM;
 use anabranch_domain::PodName;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, PodStatus};
@@ -39,7 +40,11 @@ pub(crate) fn rollout_pods(
     let faulty = health.faulty_pods();
     let observe = |name: PodName| {
         let pod = by_name.get(name.as_str()).copied();
-        let is_outdated = |pod: &Pod| current.is_some() && pod.labels().get(REVISION) != current;
+        let is_outdated = |pod: &Pod| {
+            current.is_some()
+                && pod.labels().get(REVISION) != current
+                && !differs_only_in_zone_limit(pod, set)
+        };
         RolloutPod {
             state: match pod.map_or(PodState::Missing, state) {
                 // The pod has restarted earlier, and is catching up now.
@@ -69,6 +74,19 @@ pub(crate) fn rollout_pods(
         }
     };
     names.map(observe).collect()
+}
+
+/// The limit of a zone changes with the size of the pool, and matters only until a pod has a node. The other annotations count
+/// too, because `kubectl rollout restart` adds one.
+fn differs_only_in_zone_limit(pod: &Pod, set: &StatefulSet) -> bool {
+    let metadata = set.spec.template.metadata.as_ref();
+    let Some(wanted) = metadata.and_then(|it| it.annotations.as_ref()) else {
+        return false;
+    };
+    let has_node = pod.spec.as_ref().is_some_and(|it| it.node_name.is_some());
+    has_node
+        && wanted.contains_key(TEMPLATE_CHECKSUM)
+        && (wanted.iter()).all(|(name, value)| pod.annotations().get(name) == Some(value))
 }
 
 /// Whether one side requires TLS between pods, and the other has none. A pod with `auto` may require it.
@@ -169,6 +187,26 @@ mod tests {
         json!({ "containerStatuses": [{
             "name": "shard", "image": "", "imageID": "", "ready": false, "restartCount": restarts, "state": state,
         }] })
+    }
+
+    #[test]
+    fn only_a_running_pod_with_all_annotations_needs_no_new_zone_limit() {
+        let is_excused = |wanted: Value, own: Value, node: Option<&str>| {
+            let template = json!({ "metadata": { "annotations": wanted } });
+            let set = json!({ "metadata": {}, "spec": { "selector": {}, "template": template } });
+            let spec = json!({ "containers": [], "nodeName": node });
+            let pod = json!({ "metadata": { "annotations": own }, "spec": spec });
+            let pod = serde_json::from_value(pod).expect("a pod");
+            differs_only_in_zone_limit(&pod, &serde_json::from_value(set).expect("a set"))
+        };
+        let checksum = |value: &str| json!({ TEMPLATE_CHECKSUM: value });
+        assert!(is_excused(checksum("a"), checksum("a"), Some("node")));
+        assert!(!is_excused(checksum("a"), checksum("a"), None));
+        assert!(!is_excused(checksum("b"), checksum("a"), Some("node")));
+        assert!(!is_excused(json!({}), json!({}), Some("node")));
+        let restarted =
+            json!({ TEMPLATE_CHECKSUM: "a", "kubectl.kubernetes.io/restartedAt": "now" });
+        assert!(!is_excused(restarted, checksum("a"), Some("node")));
     }
 
     #[test]

@@ -168,6 +168,8 @@ mod tests {
             consumer: consumer.to_owned(),
             stream: Some("orders".parse().expect("a name")),
             possible_streams: Vec::new(),
+            began: None,
+            worked_until: None,
             shards: vec![ShardLag {
                 shard: ShardId::new(0).expect("small"),
                 owner: None,

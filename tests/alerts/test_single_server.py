@@ -194,6 +194,26 @@ def test_the_source_of_a_mirror_is_away(start, clock):
         restart_at(server, clock, "+10m")
 
 
+def test_a_mirror_does_not_know_the_position_of_an_application(start):
+    source = start([ORDERS])
+    tables = k.client(source, "dynamodb")
+    key = {"AttributeName": "leaseKey"}
+    tables.create_table(
+        TableName="billing",
+        KeySchema=[key | {"KeyType": "HASH"}],
+        AttributeDefinitions=[key | {"AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    origin = {"arn": k.stream_arn(STREAM), "endpoint": source.endpoint}
+    keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+    server = start([ORDERS, manifest("Pipe", "mirror", source=origin, to={"stream": {"name": STREAM}})], env=keys)
+    until_exported(server, "anabranch_mirror_unknown_positions{")
+    with monitor(server).raises("AnabranchMirrorPositions"):
+        shard = k.client(source).put_record(StreamName=STREAM, PartitionKey="key", Data=b"data")["ShardId"]
+        lease = {"leaseKey": {"S": shard}, "checkpoint": {"S": "LATEST"}, "leaseCounter": {"N": "0"}}
+        tables.put_item(TableName="billing", Item=lease)
+
+
 @needs_faketime
 def test_the_clock_jumps(start, clock):
     server = start([ORDERS], "--retention-interval=1s", env=clock.environment())

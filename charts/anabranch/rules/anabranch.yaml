@@ -135,6 +135,20 @@ groups:
           summary: 'Mirror {{ $labels.pipe }} is {{ $value | humanizeDuration }} behind its source'
           runbook: docs/runbooks/mirror-lag.md
           console: '/console/pipes'
+      - alert: AnabranchMirrorPositions
+        # A mirror that does not reach its source has an alert of its own.
+        expr: |
+          (
+            max by (cluster, namespace, stream, pipe) (anabranch_mirror_positions_age_seconds) > 60
+            or max by (cluster, namespace, stream, pipe) (anabranch_mirror_unknown_positions) > 0
+          )
+          unless max by (cluster, namespace, stream, pipe) (anabranch_mirror_lag_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Mirror {{ $labels.pipe }} has old or unknown positions of consumers, so a failover would repeat records'
+          runbook: docs/runbooks/mirror-positions.md
+          console: '/console/pipes'
       - alert: AnabranchQueueLimitReached
         expr: max by (cluster, namespace, stream, queue) (anabranch_queue_limit_reached) == 1
         for: 5m

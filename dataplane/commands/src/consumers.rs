@@ -17,7 +17,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use crate::server_time;
-use crate::table::{LagCells, table};
+use crate::table::{LagCells, table_with_roles};
 
 /// Show the lag of the consumers of the streams
 ///
@@ -134,7 +134,7 @@ fn table_of_consumers(consumers: &[Consumer]) -> String {
             .filter_map(|shard| shard.owner.as_ref())
             .collect();
         let LagCells { behind, records } = LagCells::of_consumer(consumer);
-        vec![
+        let cells = vec![
             consumer.consumer_name.clone(),
             consumer
                 .stream_name
@@ -144,9 +144,10 @@ fn table_of_consumers(consumers: &[Consumer]) -> String {
             records,
             consumer.shards.len().to_string(),
             workers.len().to_string(),
-        ]
+        ];
+        (cells, consumer.role)
     });
-    table(&header, rows)
+    table_with_roles(&header, rows)
 }
 
 fn table_of_shards(consumers: &[Consumer]) -> String {
@@ -156,15 +157,16 @@ fn table_of_shards(consumers: &[Consumer]) -> String {
         .flat_map(|consumer| consumer.shards.iter().map(move |shard| (consumer, shard)));
     let rows = shards.map(|(consumer, shard)| {
         let LagCells { behind, records } = LagCells::of(shard.lag);
-        vec![
+        let cells = vec![
             consumer.consumer_name.clone(),
             shard.shard_id.clone(),
             behind,
             records,
             shard.owner.clone().unwrap_or_else(|| "none".to_owned()),
-        ]
+        ];
+        (cells, consumer.role)
     });
-    table(&header, rows)
+    table_with_roles(&header, rows)
 }
 
 async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {

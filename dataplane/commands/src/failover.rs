@@ -31,14 +31,18 @@ const SETTLING_MAX: Duration = Duration::from_secs(30);
 /// Continue the consumers of another site here, without reaching that site
 ///
 /// Takes the applications of the Kinesis Client Library, the pipes and the queues of all streams that this site mirrors from the
-/// other one. Each continues shortly before its last known position, so it skips nothing. The command shows its plan first, and can
-/// be run again. It exits with 3 if a consumer is not prepared, or may skip records.
+/// other one. Each continues shortly before its last known position there, or at its own if that is later. So the command can be
+/// run again at either site, which also calls off a false alarm. It shows its plan first. It exits with 3 if a consumer is not
+/// prepared, or if this site lacks records that the other one is known to have.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct FailoverArgs {
     /// The other site, as in source.endpoint of its mirrors. Needed only if this site mirrors several
     #[arg(value_name = "URL")]
     source: Option<Endpoint>,
+    /// Take only the consumers of this stream. Can be given several times
+    #[arg(long = "stream", value_name = "STREAM")]
+    streams: Vec<String>,
     /// For a site that responds: first wait this long until each site has the records of the other, or fail
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     wait: Option<Duration>,
@@ -62,14 +66,18 @@ Examples:
     anabranch failover
 
   Take the consumers back from the other site, with few repeats:
-    anabranch failover --wait 5m";
+    anabranch failover --wait 5m
+
+  Practise with one stream:
+    anabranch failover --stream orders --wait 5m";
 
 pub async fn run(args: FailoverArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let pipes = status_of_pipes(&kinesis).await?;
+    let site = OtherSite::find(&pipes, args.source.as_ref(), &args.streams)?;
     let mut failover = Failover {
         kinesis: &kinesis,
-        mirrors: mirrors_of_site(&pipes, args.source.as_ref())?,
+        mirrors: site.mirrors,
         running: Vec::new(),
     };
     if let Some(wait) = args.wait {
@@ -81,11 +89,13 @@ pub async fn run(args: FailoverArgs) -> Result<Outcome, Failure> {
     let mut plans = failover.plan().await?;
     let is_text = args.output.output == Output::Text;
     if is_text {
+        let own = args.client.endpoint()?;
+        print_line(&format!("from {} to this site, {own}\n", site.url))?;
         print_line(&report::plan(&plans))?;
     }
     warn(&report::notes(&plans));
     if !args.dry_run {
-        if !args.yes && !is_confirmed()? {
+        if !args.yes && !is_confirmed(&plans)? {
             return Err(anyhow!("nothing changed").into());
         }
         plans = failover.execute().await?;
@@ -111,41 +121,60 @@ fn warn(sentences: &[String]) {
     }
 }
 
-/// The names of the mirrors of `site`, or of the only site whose consumers are known.
-fn mirrors_of_site(pipes: &[Pipe], site: Option<&Endpoint>) -> Result<Vec<String>, Failure> {
-    let mut by_site = BTreeMap::<&str, Vec<String>>::new();
-    let mut known_sites = BTreeSet::new();
-    for pipe in pipes {
-        if let Some(mirror) = &pipe.mirror
-            && let Some(url) = mirror.endpoint.as_deref()
-        {
-            by_site.entry(url).or_default().push(pipe.pipe_name.clone());
-            if mirror.can_carry_positions || mirror.positions.is_some() {
-                known_sites.insert(url);
+/// The site from which the consumers are taken.
+struct OtherSite {
+    url: String,
+    /// The names of the mirrors that copy its streams.
+    mirrors: Vec<String>,
+}
+
+impl OtherSite {
+    /// Finds `site`, or the only site whose consumers are known. With any `streams`, only the mirrors into those count.
+    fn find(pipes: &[Pipe], site: Option<&Endpoint>, streams: &[String]) -> Result<Self, Failure> {
+        let mut by_site = BTreeMap::<&str, Vec<&Pipe>>::new();
+        let mut known_sites = BTreeSet::new();
+        for pipe in pipes {
+            if let Some(mirror) = &pipe.mirror
+                && let Some(url) = mirror.endpoint.as_deref()
+            {
+                by_site.entry(url).or_default().push(pipe);
+                if mirror.can_carry_positions || mirror.positions.is_some() {
+                    known_sites.insert(url);
+                }
             }
         }
-    }
-    let known_sites = Vec::from_iter(known_sites);
-    let url = match (site, &known_sites[..]) {
-        (_, []) => {
-            let text = "no mirror here has reached another Anabranch, or the key lacks kinesis:ListStreamConsumers for its target";
-            return Err(anyhow!(text).into());
+        let known_sites = Vec::from_iter(known_sites);
+        let url = match (site, &known_sites[..]) {
+            (_, []) => {
+                let text = "no mirror here has reached another Anabranch, or the key lacks kinesis:ListStreamConsumers for its target";
+                return Err(anyhow!(text).into());
+            }
+            (Some(site), _) => site.to_string(),
+            (None, [only]) => (*only).to_owned(),
+            (None, _) => String::new(),
+        };
+        let mut mirrors = by_site.remove(url.as_str()).ok_or_else(|| {
+            let sites = known_sites.join(", ");
+            Failure::usage(format!("name one of the mirrored sites: {sites}"))
+        })?;
+
+        let is_mirrored = |stream: &&String| mirrors.iter().any(|it| it.stream_name == **stream);
+        if let Some(unknown) = streams.iter().find(|stream| !is_mirrored(stream)) {
+            let text = format!("nothing changed, because no mirror copies {unknown} from {url}");
+            return Err(Failure::usage(text));
         }
-        (Some(site), _) => site.to_string(),
-        (None, [only]) => (*only).to_owned(),
-        (None, _) => String::new(),
-    };
-    by_site.remove(url.as_str()).ok_or_else(|| {
-        let sites = known_sites.join(", ");
-        Failure::usage(format!("name one of the mirrored sites: {sites}"))
-    })
+        mirrors.retain(|mirror| streams.is_empty() || streams.contains(&mirror.stream_name));
+        let mirrors = mirrors.iter().map(|it| it.pipe_name.clone()).collect();
+        Ok(Self { url, mirrors })
+    }
 }
 
 /// Asks only on a terminal.
-fn is_confirmed() -> io::Result<bool> {
+fn is_confirmed(plans: &[FailoverPlan]) -> io::Result<bool> {
     if !io::stdin().is_terminal() {
         return Ok(true);
     }
+    warn(&report::problems(plans));
     print_message("continue these consumers here? [y/N]");
     let mut answer = String::new();
     io::stdin().read_line(&mut answer)?;

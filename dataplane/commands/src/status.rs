@@ -19,7 +19,9 @@ use clap::Args;
 use serde_json::json;
 
 use crate::pipe::wait::target_differences;
-use crate::table::{LagCells, counted, level_prefix, pipe_table, state_with_lag, table};
+use crate::table::{
+    LagCells, counted, level_prefix, pipe_table, state_with_lag, table, table_with_roles,
+};
 
 /// Show what the streams do, and what is wrong
 ///
@@ -297,9 +299,10 @@ fn consumers(consumers: &[Consumer]) -> String {
             ConsumerKind::FanOut => "-".to_owned(),
             _ => format!("{} of {unfinished}", owned.count()),
         };
-        vec![consumer.consumer_name.clone(), behind, records, workers]
+        let cells = vec![consumer.consumer_name.clone(), behind, records, workers];
+        (cells, consumer.role)
     });
-    table(
+    table_with_roles(
         &["CONSUMER", "BEHIND", "RECORDS", "SHARDS WITH A WORKER"],
         rows,
     )

@@ -2,7 +2,7 @@
 
 use anabranch_client::command::{align_columns, group_digits};
 use anabranch_pipe_api::pipe_state::{PipePhase, single_line};
-use anabranch_status::shapes::{Consumer, Lag, Level, Pipe};
+use anabranch_status::shapes::{Consumer, Lag, Level, Pipe, SiteRole};
 
 /// Aligns `rows` below `header`. The text has no line feed at its end.
 pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
@@ -10,6 +10,22 @@ pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) ->
     let lines = rows.map(|row| row.iter().map(|cell| single_line(cell)).collect());
     let rows: Vec<Vec<String>> = std::iter::once(header).chain(lines).collect();
     align_columns(&rows).trim_end().to_owned()
+}
+
+/// Like [`table`], with a last column ROLE if any row has a role.
+pub(crate) fn table_with_roles(
+    header: &[&str],
+    rows: impl Iterator<Item = (Vec<String>, Option<SiteRole>)>,
+) -> String {
+    let rows: Vec<_> = rows.collect();
+    if rows.iter().all(|(_, role)| role.is_none()) {
+        return table(header, rows.into_iter().map(|(cells, _)| cells));
+    }
+    let rows = rows.into_iter().map(|(mut cells, role)| {
+        cells.push(role.map_or("-", SiteRole::text).to_owned());
+        cells
+    });
+    table(&[header, &["ROLE"]].concat(), rows)
 }
 
 /// A count with its noun, such as `1 record` or `1,000 records`.

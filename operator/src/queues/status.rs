@@ -171,6 +171,7 @@ mod tests {
                 expires_in: Duration::from_hours(23),
                 expired: 0,
                 since_expiry: None,
+                last_receive: None,
                 state_bytes: 100,
                 limit,
             }))

@@ -23,14 +23,14 @@ pub async fn describe_stream(
     allowed: Vec<String>,
 ) -> StreamDetails {
     let histories = recent_histories(sources, std::slice::from_ref(stream));
-    let queues = queues::measure(sources, readers.queues);
+    let queues = queues::measure(sources, readers);
     let sizes = sources.shards.sizes(std::slice::from_ref(stream));
     let (histories, servers, queues, sizes) =
         tokio::join!(histories, sources.server_problems(&readers), queues, sizes);
     let shards = shards(sources, stream, &histories);
     let lags: Vec<_> = readers.lags.iter().collect();
     let pipes = readers.pipes.to_vec();
-    let mut consumers = consumers(&lags, &pipes);
+    let mut consumers = consumers(&lags, &pipes, readers.roles);
     forget_stopped_workers(&mut consumers, &pipes);
     let queues: Vec<_> = queues.iter().collect();
     let of_stream = StreamReaders {

@@ -7,8 +7,9 @@ use anabranch_catalog::autoscaler::ScalingReport;
 use anabranch_domain::catalog::StreamStatus;
 
 use crate::shapes::{
-    Consumer, ConsumerKind, Health, Level, Pipe, Problem, Rates, Screen, ShardStatus,
+    Consumer, ConsumerKind, Health, Level, Pipe, Problem, Rates, Screen, ShardStatus, SiteRole,
 };
+use crate::sites;
 
 /// A smaller share of throttled records is normal: producers send them again.
 const THROTTLED_SHARE_MIN: f64 = 0.01;
@@ -43,6 +44,7 @@ pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let mut problems = Vec::from_iter(facts.recovery.map(recovery_needed));
     problems.extend(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
+    problems.extend(sites::problems(facts.consumers, facts.pipes));
     problems.extend(facts.pipes.iter().filter_map(expiring_letters));
     problems.extend(facts.pipes.iter().filter_map(mirror_loss));
     problems.extend(facts.pipes.iter().filter_map(mirror_behind));
@@ -262,6 +264,11 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
             format!("Pipe {name} is blocked by a record that its target rejects."),
             "Correct the target or the function, or skip the record.",
         )
+    } else if pipe.has_only_rejections && pipe.is_standby {
+        (
+            format!("Pipe {name}: {state}."),
+            "`anabranch pipe dead` shows the records. Discard them, or replay them when the pipe is active here again.",
+        )
     } else if pipe.has_only_rejections && pipe.dead_letters.is_some() {
         (
             format!("Pipe {name}: {state}."),
@@ -439,6 +446,7 @@ fn behind(consumer: &Consumer, lag_max: Duration, retention: Duration) -> Option
     };
     let has_worker = consumer.shards.iter().any(|shard| shard.owner.is_some());
     let advice = match consumer.kind {
+        _ if consumer.role.is_some_and(SiteRole::is_standby) => sites::STANDBY_ADVICE,
         ConsumerKind::Application if !has_worker => "No worker has a lease: start one.",
         ConsumerKind::Application | ConsumerKind::FanOut => {
             "Check that its workers run, and read their logs. If they are too slow, add workers: more shards allow more."
@@ -536,6 +544,7 @@ mod tests {
             }),
             shards: Vec::new(),
             batch_window_seconds: 0,
+            role: None,
         }
     }
 

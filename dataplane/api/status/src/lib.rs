@@ -24,12 +24,13 @@ mod search;
 mod servers;
 pub mod shapes;
 mod shard;
+mod sites;
 mod traffic;
 
 use std::sync::Arc;
 
 use anabranch_catalog::StatusSource;
-use anabranch_consumers::ConsumerLag;
+use anabranch_consumers::{ConsumerLag, Roles};
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
@@ -76,6 +77,7 @@ pub struct Readers<'a> {
     pub lags: &'a [ConsumerLag],
     pub pipes: &'a [shapes::Pipe],
     pub queues: &'a [VisibleQueue<'a>],
+    pub roles: &'a Roles,
     /// Why the tables, which have the lags and the pipes, cannot be read.
     pub unavailable: Option<&'a str>,
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_consumers::{ConsumerLag, Kind, ShardLag};
+use anabranch_consumers::{ConsumerLag, Kind, Roles, ShardLag};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{LoadPeriod, Resolution, ShardUid};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
@@ -49,7 +49,7 @@ pub async fn list_streams(
     streams: &[Arc<Stream>],
 ) -> Vec<StreamStatus> {
     let histories = recent_histories(sources, streams);
-    let queues = queues::measure(sources, readers.queues);
+    let queues = queues::measure(sources, readers);
     let (histories, servers, queues) =
         tokio::join!(histories, sources.server_problems(&readers), queues);
     let queues = by_stream(queues.iter(), |queue| Some(queue.stream.name.as_str()));
@@ -68,7 +68,11 @@ pub async fn list_streams(
             let status = async move {
                 let name = stream.name.as_str();
                 let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
-                let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice), &pipes);
+                let consumers = consumers(
+                    lags.get(name).map_or(&[][..], Vec::as_slice),
+                    &pipes,
+                    readers.roles,
+                );
                 let shards = shards(sources, stream, histories);
                 let of_stream = StreamReaders {
                     consumers: &consumers,
@@ -265,7 +269,7 @@ pub fn consider_possible_consumers(status: &mut StreamStatus, lags: &[ConsumerLa
 }
 
 /// The consumers with these lags, the slowest first.
-pub fn consumers(lags: &[&ConsumerLag], pipes: &[Pipe]) -> Vec<Consumer> {
+pub fn consumers(lags: &[&ConsumerLag], pipes: &[Pipe], roles: &Roles) -> Vec<Consumer> {
     let windows: HashMap<_, _> = pipes
         .iter()
         .map(|it| (&it.pipe_name, it.batch_window))
@@ -280,6 +284,7 @@ pub fn consumers(lags: &[&ConsumerLag], pipes: &[Pipe]) -> Vec<Consumer> {
                 Kind::Pipe => ConsumerKind::Pipe,
             },
             stream_name: lag.stream.as_ref().map(|name| name.as_str().to_owned()),
+            role: roles.of_consumer(lag),
             lag: lag.total().map(shape),
             shards: lag.shards.iter().map(shard).collect(),
             batch_window_seconds: match windows.get(&lag.consumer) {

@@ -27,6 +27,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             batch_due_in_seconds: None,
             is_paused: false,
             is_standby: false,
+            role: None,
             has_lost_worker: false,
             lag: None,
             rate: None,

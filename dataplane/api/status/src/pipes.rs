@@ -5,10 +5,14 @@ mod earlier_releases;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_consumers::{ConsumerLag, Kind, MirrorLag, WaitingLetters};
+use anabranch_consumers::{
+    ConsumerLag, Kind, MirrorLag, POSITIONS_AGE_MAX_MILLIS, Roles, WaitingLetters,
+};
 use anabranch_domain::Timestamp;
 use anabranch_pipe_api::dead_letters::Handled;
-use anabranch_pipe_api::failover::{CarriedPositions, PositionKind, Role, SOURCE_CONSUMERS};
+use anabranch_pipe_api::failover::{
+    CarriedPositions, ConsumerPosition, LocalTime, PositionKind, Role,
+};
 use anabranch_pipe_api::pipe_state::{
     HEALTH, LEASES, PAUSED, PipeCounts, PipeEntries, PipeLease, PipePhase, StateSentence,
     StoredPipeHealth, TOTALS, WORKERS, single_line,
@@ -101,6 +105,7 @@ pub fn pipes(
         (silence < LOST_AFTER).then_some((worker, silence))
     });
     let silences: HashMap<&str, Duration> = workers.collect();
+    let roles = Roles::of(entries, now);
     let stored = entries.iter().filter_map(|(key, value)| {
         let name = key.strip_prefix(HEALTH)?;
         Some((name, key, value))
@@ -161,6 +166,7 @@ pub fn pipes(
         Pipe {
             mirror: MirrorLag::of(name, &health, entries, now)
                 .map(|lag| mirror_shape(lag, &health, entries, now)),
+            role: (roles.of_pipe(&health.stream, name)).filter(|_| health.mirror.is_none()),
             phase,
             error: silence.and_then(|_| error_of(&health)),
             batch_due_in_seconds: silence.and_then(|_| batch_due_in_seconds(&health, lag)),
@@ -235,19 +241,22 @@ fn source_positions(
     entries: &PipeEntries,
     now: Timestamp,
 ) -> Option<SourcePositions> {
-    let key = format!("{SOURCE_CONSUMERS}{mirror}");
-    let carried: CarriedPositions = decode(&key, entries.get(&key)?).ok()?;
-    let consumers = carried
-        .report
-        .consumers
-        .iter()
-        .map(|consumer| SourceConsumer {
-            kind: consumer.kind,
-            name: consumer.name.clone(),
-            start: carried.start_of(consumer),
-        });
+    let carried = CarriedPositions::stored(entries, mirror)?;
+    let since = carried.asked_at.minus(POSITIONS_AGE_MAX_MILLIS);
+    let unknown: Vec<_> = carried.unknown_since(since).collect();
+    let consumers = carried.consumers().filter_map(|consumer| {
+        let ConsumerPosition { kind, name, .. } = consumer.position;
+        carried.report.find(kind, &name)?;
+        Some(SourceConsumer {
+            is_unknown: unknown.contains(&(kind, &name)),
+            start: consumer.start.0,
+            kind,
+            name,
+        })
+    });
     // After the clock was set back, the positions do not count as new.
-    let age = now.as_millis().cast_signed().abs_diff(carried.asked_at);
+    let now = LocalTime::from_millis(now.as_millis());
+    let age = now.millis_since(carried.asked_at).unsigned_abs();
     Some(SourcePositions {
         age_seconds: age.div_ceil(1_000),
         consumers: consumers.collect(),
@@ -261,9 +270,19 @@ fn mirror_shape(
     now: Timestamp,
 ) -> Mirror {
     let recent = now.minus(LOSS_SHOWN_FOR).as_millis().cast_signed();
+    let can_carry_positions = lag.progress.source_origin_id.is_some();
+    let positions = source_positions(&lag.pipe, entries, now);
+    let age_max = Duration::from_millis(POSITIONS_AGE_MAX_MILLIS.unsigned_abs());
+    let has_old_positions = if let Some(positions) = &positions {
+        positions.age_seconds > age_max.as_secs()
+    } else {
+        let limit = now.minus(age_max).as_millis().cast_signed();
+        can_carry_positions && lag.progress.started_at.is_some_and(|at| at < limit)
+    };
     Mirror {
-        can_carry_positions: lag.progress.source_origin_id.is_some(),
-        positions: source_positions(&lag.pipe, entries, now),
+        can_carry_positions,
+        positions,
+        has_old_positions,
         has_recent_loss: lag.progress.lost_at.is_some_and(|at| at > recent),
         source: lag.progress.source,
         endpoint: lag.progress.endpoint,

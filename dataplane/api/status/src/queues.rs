@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_consumers::Roles;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Queue, QueueStart, Stream};
+use anabranch_pipe_api::failover::PositionKind;
 use anabranch_queues::{Backlog, QueueError};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tokio::time::{Instant, timeout_at};
 
-use crate::Sources;
 use crate::health::{EXPIRY_MIN, duration, sentence};
-use crate::shapes::{self, Level, Problem, QueueStatus, Screen};
+use crate::shapes::{self, Level, Problem, QueueStatus, Screen, SiteRole};
+use crate::{Readers, Sources, sites};
 
 /// The status waits no longer for all queues together. It asks pods and shards meanwhile.
 const TIME_MAX: Duration = Duration::from_secs(1);
@@ -50,15 +52,13 @@ enum Observed {
     TimedOut,
 }
 
-/// Measures `queues`, and orders them by name. Leaves out queues that are deleted meanwhile.
-pub(crate) async fn measure(
-    sources: Sources<'_>,
-    queues: &[VisibleQueue<'_>],
-) -> Vec<MeasuredQueue> {
+/// Measures the queues, and orders them by name. Leaves out queues that are deleted meanwhile.
+pub(crate) async fn measure(sources: Sources<'_>, readers: Readers<'_>) -> Vec<MeasuredQueue> {
     let deadline = Instant::now() + TIME_MAX;
-    let measurements: Vec<_> = queues
+    let measurements: Vec<_> = readers
+        .queues
         .iter()
-        .map(|queue| measure_one(sources, queue, deadline).boxed())
+        .map(|queue| measure_one(sources, queue, readers.roles, deadline).boxed())
         .collect();
     let results: Vec<_> = stream::iter(measurements)
         .buffer_unordered(CONCURRENCY)
@@ -72,6 +72,7 @@ pub(crate) async fn measure(
 async fn measure_one(
     sources: Sources<'_>,
     visible: &VisibleQueue<'_>,
+    roles: &Roles,
     deadline: Instant,
 ) -> Option<MeasuredQueue> {
     let stream = visible.stream;
@@ -90,7 +91,24 @@ async fn measure_one(
         Observed::TimedOut
     };
     let retention = Duration::from_hours(stream.retention_hours.into());
-    let problems = problems(queue.name.as_str(), &observed, retention);
+    let name = queue.name.as_str();
+    let last_receive = match &observed {
+        Observed::Open(backlog) => backlog.last_receive,
+        _ => None,
+    };
+    let role = roles.get(
+        PositionKind::Queue,
+        stream.name.as_str(),
+        name,
+        last_receive,
+    );
+    let mut problems = problems(name, &observed, retention);
+    if role.is_some_and(SiteRole::is_standby) && matches!(observed, Observed::Open(_)) {
+        for problem in &mut problems {
+            sites::STANDBY_QUEUE_ADVICE.clone_into(&mut problem.advice);
+        }
+    }
+    problems.splice(..0, sites::conflict(PositionKind::Queue, name, role));
     let (status, backlog) = match &observed {
         Observed::Open(backlog) => (Some("ACTIVE"), Some(shape(backlog))),
         Observed::BeginsIn(_) | Observed::Creating(_) => (Some("CREATING"), None),
@@ -106,6 +124,7 @@ async fn measure_one(
             backlog,
             allowed: visible.allowed.clone(),
             may_discard: visible.may_discard,
+            role,
         },
         problems,
     })
@@ -272,6 +291,7 @@ mod tests {
             expires_in: Duration::from_hours(23),
             expired: 2,
             since_expiry: Some(EXPIRED_WARNING),
+            last_receive: None,
             state_bytes: 0,
             limit: None,
         };

@@ -2,6 +2,7 @@
 //!
 //! Times are in milliseconds since 1970, and rates are per second.
 
+pub use anabranch_consumers::SiteRole;
 use anabranch_pipe_api::failover::PositionKind;
 use anabranch_pipe_api::pipe_state::{PipeCounts, PipePhase, RecordId, TargetDifference};
 use serde::{Deserialize, Serialize};
@@ -121,6 +122,9 @@ pub struct QueueStatus {
     /// Whether the caller may discard dead letters. `allowed` lacks that operation, because programs compare the released list.
     #[serde(default)]
     pub may_discard: bool,
+    /// `None` if its stream has no second site.
+    #[serde(default)]
+    pub role: Option<SiteRole>,
 }
 
 /// The records of a queue that are not acknowledged.
@@ -270,6 +274,9 @@ pub struct Consumer {
     /// The part of the lag that is normal, because a pipe waits so long to fill a batch.
     #[serde(default)]
     pub batch_window_seconds: u64,
+    /// `None` if its stream has no second site.
+    #[serde(default)]
+    pub role: Option<SiteRole>,
 }
 
 impl Consumer {
@@ -326,6 +333,9 @@ pub struct Pipe {
     /// Whether the pipe waits for a failover, because the other site runs it.
     #[serde(default)]
     pub is_standby: bool,
+    /// `None` if its stream has no second site, and for a mirror.
+    #[serde(default)]
+    pub role: Option<SiteRole>,
     /// Whether the pipe has run, and no running worker has its lease now.
     #[serde(default)]
     pub has_lost_worker: bool,
@@ -398,6 +408,7 @@ impl Pipe {
 /// How far a mirror has copied its source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Mirror {
     /// The ARN of the source.
     pub source: String,
@@ -430,6 +441,9 @@ pub struct Mirror {
     /// `None` until the source has told them.
     #[serde(default)]
     pub positions: Option<SourcePositions>,
+    /// Whether the source can tell positions, and has not done so for a minute.
+    #[serde(skip)]
+    pub has_old_positions: bool,
 }
 
 /// Where the consumers of a mirror's source were when the source last responded.
@@ -447,6 +461,9 @@ pub struct SourceConsumer {
     pub name: String,
     /// The time in the target from which the consumer would continue. 0 stands for the oldest record.
     pub start: i64,
+    /// Whether the source does not know its position, and has not for a minute.
+    #[serde(default)]
+    pub is_unknown: bool,
 }
 
 /// The dead letters of a pipe. They are in a stream or in a bucket, or they are discarded records in the stream of the pipe.

@@ -1,29 +1,57 @@
 //! The plan and the result of a failover in words. Pure.
 
+use anabranch_client::command::group_digits;
 use anabranch_client::rfc3339;
-use anabranch_pipe_api::failover::{FailoverAction, FailoverPlan, FailoverStep};
+use anabranch_pipe_api::failover::{FailoverAction, FailoverPlan, FailoverStep, LocalTime};
 use anabranch_wire::Timestamp;
 
 use crate::table::{counted, table};
 
-/// A line for each consumer.
+/// A line for each stream, and then one for each consumer.
 pub(super) fn plan(plans: &[FailoverPlan]) -> String {
-    let rows = steps(plans).map(|(plan, step)| {
-        let age = plan.time - step.seen_at;
+    let streams = plans.iter().map(|plan| {
+        let missing = match plan.copied_until {
+            Some(until) => format!("all since {} ({})", time(until), ago(plan, until)),
+            None => "unknown".to_owned(),
+        };
+        let more = if plan.gaps.is_empty() {
+            ""
+        } else {
+            ", see the warning"
+        };
+        vec![plan.stream_name.clone(), format!("{missing}{more}")]
+    });
+    let consumers = steps(plans).map(|(plan, step)| {
         vec![
             plan.stream_name.clone(),
             format!("{} {}", step.kind, step.name),
-            format!("{} s ago", age / 1_000),
+            ago(plan, step.seen_at),
+            step.repeated_seconds.map_or("-".to_owned(), seconds),
             action(step),
         ]
     });
-    table(&["STREAM", "CONSUMER", "LAST SEEN", "PLAN"], rows)
+    let header = ["STREAM", "CONSUMER", "LAST SEEN", "REPEATS", "PLAN"];
+    let streams = table(&["STREAM", "MISSING RECORDS"], streams);
+    format!("{streams}\n\n{}", table(&header, consumers))
+}
+
+fn time(time: LocalTime) -> String {
+    rfc3339(Timestamp(time.0))
+}
+
+fn seconds(seconds: u64) -> String {
+    format!("{} s", group_digits(seconds))
+}
+
+fn ago(plan: &FailoverPlan, time: LocalTime) -> String {
+    let millis = u64::try_from(plan.time.millis_since(time)).unwrap_or(0);
+    format!("{} ago", seconds(millis / 1_000))
 }
 
 fn action(step: &FailoverStep) -> String {
     let start = match step.start {
-        0 => "the oldest record".to_owned(),
-        time => rfc3339(Timestamp(time)),
+        LocalTime::OLDEST => "the oldest record".to_owned(),
+        start => time(start),
     };
     match step.action {
         FailoverAction::Create => format!("create it at {start}"),
@@ -35,7 +63,7 @@ fn action(step: &FailoverStep) -> String {
     }
 }
 
-/// A sentence about each consumer that is not prepared, or may skip records.
+/// A sentence about each stream that lacks records, and each consumer that is not prepared or may skip records.
 pub(super) fn problems(plans: &[FailoverPlan]) -> Vec<String> {
     let without_positions = plans.iter().filter(|plan| plan.positions_at.is_none());
     let of_mirrors = without_positions.map(|plan| {
@@ -52,18 +80,20 @@ pub(super) fn problems(plans: &[FailoverPlan]) -> Vec<String> {
     };
     let of_steps = steps(plans)
         .filter(|(_, step)| !is_taken_elsewhere(step))
-        .filter_map(|(plan, step)| {
-            let problem = step.problem.as_ref()?;
-            let stream = &plan.stream_name;
-            Some(format!(
-                "{} {} of {stream}: {problem}",
-                step.kind, step.name
-            ))
-        });
-    of_mirrors.chain(of_steps).collect()
+        .filter_map(|(plan, step)| Some(about(plan, step, step.problem.as_ref()?)));
+    let of_streams = plans.iter().flat_map(|plan| {
+        let gaps = plan.gaps.iter();
+        gaps.map(|gap| format!("{}: {gap}", plan.stream_name))
+    });
+    of_mirrors.chain(of_streams).chain(of_steps).collect()
 }
 
-/// A sentence about each stream whose new records stay at this site.
+fn about(plan: &FailoverPlan, step: &FailoverStep, text: &str) -> String {
+    let stream = &plan.stream_name;
+    format!("{} {} of {stream}: {text}", step.kind, step.name)
+}
+
+/// A sentence about each stream whose new records stay at this site, and the warnings of the consumers.
 pub(super) fn notes(plans: &[FailoverPlan]) -> Vec<String> {
     let one_way = |plan: &&FailoverPlan| plan.positions_at.is_some() && !plan.has_way_back;
     let note = |plan: &FailoverPlan| {
@@ -72,7 +102,12 @@ pub(super) fn notes(plans: &[FailoverPlan]) -> Vec<String> {
             plan.stream_name
         )
     };
-    plans.iter().filter(one_way).map(note).collect()
+    let of_steps = steps(plans).flat_map(|(plan, step)| {
+        let warnings = step.warnings.iter();
+        warnings.map(move |warning| about(plan, step, warning))
+    });
+    let of_streams = plans.iter().filter(one_way).map(note);
+    of_streams.chain(of_steps).collect()
 }
 
 pub(super) fn summary(plans: &[FailoverPlan]) -> String {

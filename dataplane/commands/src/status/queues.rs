@@ -3,7 +3,7 @@
 use anabranch_client::command::group_digits;
 use anabranch_status::shapes::{Backlog, QueueStatus, StreamStatus};
 
-use crate::table::table;
+use crate::table::table_with_roles;
 
 /// The most queues in the status of all streams.
 const QUEUES_MAX: usize = 40;
@@ -64,9 +64,9 @@ fn rows(queues: &[QueueOfStream<'_>]) -> Option<String> {
         let mut row = vec![queue.queue_name.clone(), (*stream).to_owned()];
         row.extend(figures);
         row.push(queue.status.clone().unwrap_or_else(unknown));
-        row
+        (row, queue.role)
     });
-    (!queues.is_empty()).then(|| table(&header, rows))
+    (!queues.is_empty()).then(|| table_with_roles(&header, rows))
 }
 
 fn figures(backlog: Backlog) -> [String; 4] {
@@ -97,6 +97,7 @@ mod tests {
             backlog: None,
             allowed: Vec::new(),
             may_discard: false,
+            role: None,
         };
         let text = rows(&[QueueOfStream {
             queue: &queue,

@@ -195,6 +195,9 @@ pub struct StoredPipeHealth {
     /// The field `standby` of the manifest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_standby: bool,
+    /// Whether a record can replace or delete a row or a document. Releases before 0.6 store none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub upserts: bool,
     /// Only for a mirror. Its `stream` is its target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorProgress>,
@@ -204,6 +207,23 @@ pub struct StoredPipeHealth {
     /// Whether the source of a mirror rejects its position, so that only a move lets it continue.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_move: bool,
+}
+
+impl StoredPipeHealth {
+    pub fn filtered_records(&self) -> u64 {
+        self.counts.unwrap_or_default().filtered
+    }
+
+    /// The rejected records that no replay brings back.
+    pub fn lost_records(&self) -> u64 {
+        let counts = self.counts.unwrap_or_default();
+        let remembered = self.discards.as_ref().map_or(0, |it| it.remembered);
+        let without_payload = match self.dead_letters {
+            Some(_) => 0,
+            None => counts.dead_lettered,
+        };
+        counts.discarded.saturating_sub(remembered) + without_payload
+    }
 }
 
 /// A setting in which the target of a mirror does not fit its source.

@@ -13,7 +13,9 @@ use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::check_record::{CheckRecordInput, CheckRecordOutput};
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
-use anabranch_pipe_api::failover::{DescribePositionsInput, PositionReport, StorePositionsInput};
+use anabranch_pipe_api::failover::{
+    DescribePositionsInput, PositionReport, SourceTime, StorePositionsInput,
+};
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
 use anabranch_wire::shapes::{
@@ -138,7 +140,7 @@ pub(crate) trait Services: Debug + Send + Sync {
     }
 
     /// Asks the source of a mirror for the positions of its consumers. `None` if it cannot tell them.
-    async fn source_positions(&self) -> Result<Option<PositionReport>, CallError> {
+    async fn source_positions(&self) -> Result<Option<PositionReport<SourceTime>>, CallError> {
         Ok(None)
     }
 
@@ -436,7 +438,7 @@ impl Services for RealServices {
         own_stream::check_elsewhere(&self.kinesis, summary, &self.environment.kinesis).await
     }
 
-    async fn source_positions(&self) -> Result<Option<PositionReport>, CallError> {
+    async fn source_positions(&self) -> Result<Option<PositionReport<SourceTime>>, CallError> {
         let Some(remote) = &self.remote else {
             return Ok(None);
         };

@@ -31,6 +31,9 @@ pub struct Application<'a> {
     pub streams: Vec<&'a Arc<Stream>>,
     pub leases: BTreeMap<ShardId, &'a Lease>,
     pipe_start: Option<&'a str>,
+    table_began: Option<Timestamp>,
+    /// The keys of the leases in which no worker has stored a checkpoint since a reset.
+    reset_keys: BTreeSet<&'a str>,
 }
 
 /// Where an application continues in a shard.
@@ -133,6 +136,10 @@ fn application_of<'a>(
         pipe_start: members
             .iter()
             .find_map(|listed| listed.pipe_start.as_deref()),
+        table_began: (members.iter().find_map(|listed| listed.began)).map(Timestamp::from_millis),
+        reset_keys: (members.iter().filter(|listed| listed.is_reset))
+            .map(|listed| listed.lease.key.as_str())
+            .collect(),
     })
 }
 
@@ -185,7 +192,30 @@ impl<'s> Application<'s> {
             streams: vec![stream],
             leases: BTreeMap::new(),
             pipe_start: None,
+            table_began: None,
+            reset_keys: BTreeSet::new(),
         }
+    }
+
+    /// The start of a pipe, or [`ListedLease::began`].
+    pub(crate) fn began(&self) -> Option<Timestamp> {
+        self.pipe_start.map_or(self.table_began, start_time)
+    }
+
+    /// The second in which the newest record arrived that a worker has processed since the last move.
+    pub(crate) fn worked_until(&self, stream: Option<&Stream>) -> Option<Timestamp> {
+        let worked = |(id, lease): (&ShardId, &&Lease)| match Checkpoint::of(lease) {
+            _ if self.reset_keys.contains(lease.key.as_str()) => None,
+            Checkpoint::Record(number) => Some(number.number()?.time_secs()),
+            Checkpoint::ShardEnd => Some(stream?.shards.get(id)?.closed_at()?.as_secs()),
+            Checkpoint::TrimHorizon | Checkpoint::NotStarted => None,
+        };
+        let newest = self.leases.iter().filter_map(worked).max()?;
+        // A pipe also marks the shards that were closed before its start.
+        let start = self.pipe_start.and_then(start_time);
+        start
+            .is_none_or(|start| start.as_secs() <= newest)
+            .then(|| Timestamp::from_secs(newest))
     }
 
     /// The key of the lease for a shard, in the form of the application's other keys.
@@ -256,9 +286,8 @@ impl<'s> Application<'s> {
         if matches!(start, "TrimHorizon" | "trim-horizon") {
             return Next::Ordinal(0);
         }
-        if let Ok(time) = start.parse::<jiff::Timestamp>() {
-            let millis = u64::try_from(time.as_millisecond()).unwrap_or(0);
-            return Next::Time(Timestamp::from_millis(millis));
+        if let Some(time) = parse_time(start) {
+            return Next::Time(time);
         }
         let given = start.parse::<ClientSequenceNumber>().ok();
         match given.and_then(|given| Some((given, given.number()?))) {
@@ -272,4 +301,20 @@ impl<'s> Application<'s> {
             _ => Next::Unknown,
         }
     }
+}
+
+fn parse_time(text: &str) -> Option<Timestamp> {
+    let millis = text.parse::<jiff::Timestamp>().ok()?.as_millisecond();
+    Some(Timestamp::from_millis(u64::try_from(millis).unwrap_or(0)))
+}
+
+/// The time of `start` in the lease of a pipe.
+pub(crate) fn start_time(start: &str) -> Option<Timestamp> {
+    if matches!(start, "TrimHorizon" | "trim-horizon") {
+        return Some(Timestamp::EPOCH);
+    }
+    parse_time(start).or_else(|| {
+        let number = start.parse::<ClientSequenceNumber>().ok()?.number()?;
+        Some(Timestamp::from_secs(number.time_secs()))
+    })
 }

@@ -53,6 +53,10 @@ pub struct ConsumerLag {
     pub possible_streams: Vec<StreamName>,
     /// All shards that the consumer has not finished. Without a known stream, all that it has leases for.
     pub shards: Vec<ShardLag>,
+    /// The start of a pipe, or the creation of a lease table.
+    pub began: Option<Timestamp>,
+    /// The second in which the newest record arrived that a worker has processed since the consumer was last moved.
+    pub worked_until: Option<Timestamp>,
 }
 
 impl ConsumerLag {
@@ -139,6 +143,8 @@ pub(crate) async fn measure_with(
         measured.push(ConsumerLag {
             consumer: application.name.to_owned(),
             kind: application.kind,
+            began: application.began(),
+            worked_until: application.worked_until(stream.map(Arc::as_ref)),
             stream: stream.map(|stream| stream.name.clone()),
             possible_streams: match stream {
                 Some(_) => Vec::new(),

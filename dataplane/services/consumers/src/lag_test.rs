@@ -55,6 +55,8 @@ async fn the_lag_in_a_shard_that_is_down_is_unknown_at_once() {
         pipe_start: None,
         reset_for: None,
         member: None,
+        is_reset: false,
+        began: None,
     }];
 
     let measured = measure_with(&snapshot, &shards, &health, &leases, NOW).now_or_never();

@@ -23,6 +23,9 @@ pub const STORE_POSITIONS: &str = "StorePositions";
 /// The Kinesis Client Library keeps attributes that it does not know.
 pub const STREAM_ATTRIBUTE: &str = "anabranchStream";
 
+/// The attribute in which a reset repeats its checkpoint. The two differ as soon as a worker has processed a record.
+pub const RESET_ATTRIBUTE: &str = "anabranchReset";
+
 /// A lease with what the tables know about its consumer. It is not stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedLease {
@@ -38,6 +41,12 @@ pub struct ListedLease {
     /// The last processed member of the record at the checkpoint, if that record is aggregated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<u64>,
+    /// When the lease table was created, or when its application began at `LATEST`, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began: Option<u64>,
+    /// Whether the checkpoint is still that of a reset.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reset: bool,
 }
 
 impl From<Lease> for ListedLease {
@@ -47,6 +56,8 @@ impl From<Lease> for ListedLease {
             pipe_start: None,
             reset_for: None,
             member: None,
+            is_reset: false,
+            began: None,
         }
     }
 }
@@ -55,11 +66,19 @@ impl ListedLease {
     /// The lease in an item of the table `application`. `None` if the item is something else.
     pub fn of_item(application: &str, item: &Value) -> Option<Self> {
         let member = item["checkpointSubSequenceNumber"]["N"].as_str();
+        let lease = Lease::of_item(application, item)?;
+        let is_reset = match item[RESET_ATTRIBUTE]["S"].as_str() {
+            Some(checkpoint) => checkpoint == lease.checkpoint,
+            // Only a reset writes this member, also in release 0.5. For the port to Go, it writes no renewal.
+            None => member == Some("2147483647") || lease.renewal.is_empty(),
+        };
         Some(Self {
-            lease: Lease::of_item(application, item)?,
+            lease,
+            is_reset,
             pipe_start: None,
             reset_for: item[STREAM_ATTRIBUTE]["S"].as_str().map(str::to_owned),
             member: member.and_then(|text| text.parse().ok()),
+            began: None,
         })
     }
 }

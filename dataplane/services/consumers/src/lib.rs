@@ -23,6 +23,8 @@ mod metrics;
 mod mirror;
 mod monitor;
 mod positions;
+mod roles;
+mod site_metrics;
 
 pub use anabranch_wire::lease::Lease;
 pub use application::{Application, Kind, applications};
@@ -30,9 +32,11 @@ pub use cache::LagCache;
 pub use dead_letters::WaitingLetters;
 pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
 pub use lease::{
-    Checkpoint, LIST_LEASES, LeaseKey, ListedLease, STORE_POSITIONS, STREAM_ATTRIBUTE, leases,
+    Checkpoint, LIST_LEASES, LeaseKey, ListedLease, RESET_ATTRIBUTE, STORE_POSITIONS,
+    STREAM_ATTRIBUTE, leases,
 };
 pub use metrics::ConsumerMetrics;
 pub use mirror::MirrorLag;
 pub use monitor::ConsumerMonitor;
 pub use positions::{PositionCache, SiteConsumers};
+pub use roles::{POSITIONS_AGE_MAX_MILLIS, Roles, SiteRole};

@@ -15,6 +15,7 @@ use crate::application::Kind;
 use crate::dead_letters::WaitingLetters;
 use crate::lag::{ConsumerLag, Lag};
 use crate::mirror::MirrorLag;
+use crate::site_metrics::SiteMetrics;
 
 /// Streams with shard-level metrics have one series for each shard, as in CloudWatch. So the lag of a consumer is
 /// `max by (stream, consumer) (anabranch_consumer_lag_seconds)` and
@@ -29,6 +30,7 @@ pub struct ConsumerMetrics {
     expiry: IntGaugeVec,
     unknown_shards: IntGaugeVec,
     mirrors: MirrorGauge,
+    pub(crate) sites: SiteMetrics,
     dead_letters: IntGaugeVec,
     /// The pipes that have a series in `dead_letters`.
     pipes: Arc<Mutex<HashSet<String>>>,
@@ -136,6 +138,7 @@ impl ConsumerMetrics {
                 registry
             )?,
             mirrors,
+            sites: SiteMetrics::register(registry)?,
             seconds: gauge(
                 "anabranch_consumer_lag_seconds",
                 "Age of the oldest record that a consumer has not processed, by its last checkpoint",
@@ -299,6 +302,8 @@ mod tests {
             kind,
             stream: "s".parse().ok(),
             possible_streams: Vec::new(),
+            began: None,
+            worked_until: None,
             shards: shards.collect(),
         }
     }

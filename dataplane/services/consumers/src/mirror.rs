@@ -16,6 +16,7 @@ use anabranch_wire::versioned_json::decode;
 use serde_json::json;
 
 use crate::lease::ask_tables;
+use crate::roles::Roles;
 
 /// A worker without a heartbeat for this time has stopped.
 const STOPPED_AFTER: Duration = Duration::from_mins(1);
@@ -85,12 +86,13 @@ fn is_running(worker: &str, entries: &PipeEntries, now: Timestamp) -> bool {
     heartbeats.any(|heartbeat| now.saturating_since(heartbeat) < STOPPED_AFTER)
 }
 
-/// Reads the entries for [`MirrorLag::all`], and for the counts of dead letters.
+/// Reads the entries for [`MirrorLag::all`], for the counts of dead letters, and for the roles.
 pub(crate) async fn pipe_entries(
     snapshot: &Snapshot,
     states: &dyn StateClient,
 ) -> Result<PipeEntries, StateError> {
-    let input = json!({ "Prefixes": [HANDLED, HEALTH, LEASES, WORKERS] }).to_string();
+    let prefixes = [&[HANDLED, LEASES, WORKERS][..], &Roles::PREFIXES].concat();
+    let input = json!({ "Prefixes": prefixes }).to_string();
     let listed: Option<ListPipeStateOutput> =
         ask_tables(snapshot, states, LIST_PIPE_STATE, input.into()).await?;
     Ok(listed.map(|output| output.entries).unwrap_or_default())

@@ -74,6 +74,7 @@ impl ConsumerMonitor {
                 self.metrics.show_mirrors(&mirrors, Instant::now());
                 let letters = WaitingLetters::all(&entries, &snapshot, self.clock.now());
                 self.metrics.show_dead_letters(&letters);
+                (self.metrics.sites).show(&entries, &lags, &snapshot, self.clock.now());
                 report(&lags, &mirrors);
                 if round + 1 == CLEANUP_ROUNDS {
                     self.remove_ended_positions(&snapshot).await;

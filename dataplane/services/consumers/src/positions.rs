@@ -1,15 +1,18 @@
 //! Measures the positions of applications and pipes as times, for the mirrors of other sites.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
-use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_pipe_api::failover::{
-    ConsumerDetail, ConsumerPosition, PIPE_ROLES, PositionKind, ROLES, Role, WayBack,
+    ConsumerDetail, ConsumerPosition, LocalTime, PIPE_ROLES, PositionKind, ROLES, Role, WayBack,
+    Work,
 };
 use anabranch_pipe_api::pipe_state::{
-    HEALTH, LIST_PIPE_STATE, ListPipeStateOutput, PAUSED, PipeEntries, PipePhase, StoredPipeHealth,
+    HANDLED, HEALTH, LEASES, LIST_PIPE_STATE, ListPipeStateOutput, PAUSED, PipeEntries, PipeLease,
+    PipePhase, StoredPipeHealth,
 };
 use anabranch_process::Clock;
 use anabranch_shard_api::{ShardClient, StateClient, StateError};
@@ -19,7 +22,8 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::aggregates::CheckpointedRecords;
-use crate::application::Kind;
+use crate::application::{Kind, applications, start_time};
+use crate::dead_letters::WaitingLetters;
 use crate::lag::{ConsumerLag, measure_with};
 use crate::lease::{LeaseKey, ListedLease, ask_tables, leases};
 
@@ -34,27 +38,69 @@ pub struct SiteConsumers {
     /// Everything else was read after this time.
     time: Timestamp,
     pub leases: Vec<ListedLease>,
-    /// The roles of all consumers, and the health and the pauses of pipes.
+    /// The roles of all consumers, and the health, the leases and the pauses of pipes.
     pub entries: PipeEntries,
+    /// The number of dead letters that wait, by pipe.
+    dead_letters: HashMap<String, u64>,
     lags: Vec<ConsumerLag>,
 }
 
 impl SiteConsumers {
     /// Reads the consumers without their positions.
-    pub async fn list(
+    async fn list(
         snapshot: &Snapshot,
         states: &dyn StateClient,
         time: Timestamp,
     ) -> Result<Self, StateError> {
-        let input = json!({ "Prefixes": [HEALTH, PAUSED, PIPE_ROLES, ROLES] }).to_string();
+        let prefixes = [HANDLED, HEALTH, LEASES, PAUSED, PIPE_ROLES, ROLES];
+        let input = json!({ "Prefixes": prefixes }).to_string();
         let listed: Option<ListPipeStateOutput> =
             ask_tables(snapshot, states, LIST_PIPE_STATE, input.into()).await?;
+        let entries = listed.map(|output| output.entries).unwrap_or_default();
+        let letters = WaitingLetters::all(&entries, snapshot, time).into_iter();
         Ok(Self {
             time,
-            entries: listed.map(|output| output.entries).unwrap_or_default(),
+            dead_letters: (letters.map(|(pipe, it)| (pipe.to_owned(), it.count))).collect(),
+            entries,
             leases: leases(snapshot, states).await?,
             lags: Vec::new(),
         })
+    }
+
+    /// Reads all consumers, and measures the positions of those that may read `stream`.
+    pub async fn of_stream(
+        stream: &Stream,
+        snapshot: &Snapshot,
+        shards: &dyn ShardClient,
+        states: &dyn StateClient,
+        clock: &dyn Clock,
+    ) -> Result<Self, StateError> {
+        let mut site = Self::list(snapshot, states, clock.now()).await?;
+        let readers = applications(snapshot, &site.leases).into_iter();
+        let readers = readers.filter(|reader| reader.streams.iter().any(|it| it.uid == stream.uid));
+        let names: HashSet<_> = readers.map(|reader| reader.name).collect();
+        let leases = site.leases.iter();
+        let leases = leases.filter(|it| names.contains(it.lease.application.as_str()));
+        let leases: Vec<_> = leases.cloned().collect();
+        let health = shards.health(snapshot, clock.now()).await;
+        site.lags = measure_with(snapshot, shards, &health, &leases, clock.now()).await;
+        Ok(site)
+    }
+
+    /// The health of a pipe that has run here.
+    pub fn health(&self, pipe: &str) -> Option<StoredPipeHealth> {
+        let key = format!("{HEALTH}{pipe}");
+        decode(&key, self.entries.get(&key)?).ok()
+    }
+
+    /// Whether a command has paused the pipe.
+    pub fn has_pause(&self, pipe: &str) -> bool {
+        self.entries.contains_key(&format!("{PAUSED}{pipe}"))
+    }
+
+    /// The number of a pipe's dead letters that are neither replayed, discarded nor expired.
+    pub fn dead_letters(&self, pipe: &str) -> u64 {
+        self.dead_letters.get(pipe).copied().unwrap_or(0)
     }
 
     pub fn role(&self, kind: PositionKind, stream: &str, name: &str) -> Option<Role> {
@@ -68,15 +114,13 @@ impl SiteConsumers {
             lag.kind == Kind::LeaseTable && streams.any(|name| name.as_str() == stream)
         };
         let position = |lag: &ConsumerLag| ConsumerPosition {
-            kind: PositionKind::Application,
-            name: lag.consumer.clone(),
-            processed_until: self.processed_until(lag),
             role: self.role(PositionKind::Application, stream, &lag.consumer),
             detail: match lag.stream {
                 None => ConsumerDetail::IsAmbiguous,
                 Some(_) if self.has_own_leases(&lag.consumer) => ConsumerDetail::HasOwnLeases,
                 Some(_) => ConsumerDetail::Ordinary,
             },
+            ..self.position(PositionKind::Application, lag)
         };
         self.lags
             .iter()
@@ -101,13 +145,13 @@ impl SiteConsumers {
         let position = |(name, health): (&str, StoredPipeHealth)| {
             let role = self.role(PositionKind::Pipe, stream, name);
             let is_own = |lag: &&ConsumerLag| lag.kind == Kind::Pipe && lag.consumer == name;
-            let has_pause = self.entries.contains_key(&format!("{PAUSED}{name}"));
+            let has_pause = self.has_pause(name);
+            let position = match self.lags.iter().find(is_own) {
+                Some(lag) => self.position(PositionKind::Pipe, lag),
+                None => self.position_at_start(name),
+            };
             // For some seconds after a failover, the phase of a pipe is still that of its standby.
             ConsumerPosition {
-                kind: PositionKind::Pipe,
-                name: name.to_owned(),
-                processed_until: (self.lags.iter().find(is_own))
-                    .and_then(|lag| self.processed_until(lag)),
                 role,
                 detail: if Role::is_standby(role, health.has_standby) {
                     ConsumerDetail::IsStandby
@@ -116,26 +160,53 @@ impl SiteConsumers {
                 } else {
                     ConsumerDetail::Ordinary
                 },
+                ..position
             }
         };
         readers.map(position).collect()
     }
 
+    fn position(&self, kind: PositionKind, lag: &ConsumerLag) -> ConsumerPosition {
+        ConsumerPosition {
+            processed_until: self.processed_until(lag).map(local),
+            began: lag.began.map(local),
+            work: lag.worked_until.map(local).into(),
+            ..ConsumerPosition::new(kind, &lag.consumer)
+        }
+    }
+
+    /// The position of a pipe that has not read since it was created or moved.
+    fn position_at_start(&self, pipe: &str) -> ConsumerPosition {
+        let key = format!("{LEASES}{pipe}");
+        let lease: Option<PipeLease> = self.entries.get(&key).and_then(|it| decode(&key, it).ok());
+        let start = lease.and_then(|lease| start_time(&lease.start)).map(local);
+        ConsumerPosition {
+            processed_until: start,
+            began: start,
+            work: Work::None,
+            ..ConsumerPosition::new(PositionKind::Pipe, pipe)
+        }
+    }
+
     /// The progress of the mirror that copies the stream with `origin_id` into `stream`.
-    pub fn way_back(&self, stream: &str, origin_id: i64) -> Option<WayBack> {
-        let mut mirrors = self.pipes_of(stream).filter_map(|(_, it)| it.mirror);
-        let mirror = mirrors.find(|it| it.source_origin_id == Some(origin_id))?;
-        Some(WayBack {
-            copied_until: mirror.copied_until,
+    pub fn way_back(&self, stream: &str, origin_id: i64) -> Option<WayBack<LocalTime>> {
+        self.pipes_of(stream).find_map(|(name, health)| {
+            let mirror =
+                (health.mirror.as_ref()).filter(|it| it.source_origin_id == Some(origin_id))?;
+            Some(WayBack {
+                copied_until: mirror.copied_until.map(LocalTime),
+                has_dead_letters: self.dead_letters(name) > 0,
+                has_dropped_records: health.filtered_records() + health.lost_records() > 0,
+            })
         })
     }
 
     /// The time of the measurement, if no mirror can copy the stream with this origin ID into `stream`. A mirror that has not reached
     /// its source yet does not know the ID.
-    pub fn without_way_back_at(&self, stream: &str, origin_id: i64) -> Option<i64> {
+    pub fn without_way_back_at(&self, stream: &str, origin_id: i64) -> Option<LocalTime> {
         let mut mirrors = self.pipes_of(stream).filter_map(|(_, it)| it.mirror);
         let may_exist = mirrors.any(|it| it.source_origin_id.is_none_or(|id| id == origin_id));
-        (!may_exist).then(|| self.time.as_millis().cast_signed())
+        (!may_exist).then(|| local(self.time))
     }
 
     /// The pipes that read `stream`, and the mirrors that write it.
@@ -149,12 +220,16 @@ impl SiteConsumers {
             .filter_map(|(key, value)| Some((key.strip_prefix(HEALTH)?, decode(key, value).ok()?)))
     }
 
-    fn processed_until(&self, measured: &ConsumerLag) -> Option<i64> {
+    fn processed_until(&self, measured: &ConsumerLag) -> Option<Timestamp> {
         let lag = measured.total()?;
         // The age of the oldest record is rounded down.
         let age = Duration::from_secs(lag.seconds + u64::from(lag.records > 0));
-        Some(self.time.minus(age).as_millis().cast_signed())
+        Some(self.time.minus(age))
     }
+}
+
+const fn local(time: Timestamp) -> LocalTime {
+    LocalTime::from_millis(time.as_millis())
 }
 
 /// The last measurement, which the mirrors of all streams share.
@@ -169,6 +244,13 @@ struct Cached {
 }
 
 impl PositionCache {
+    /// Makes the next caller measure again.
+    pub async fn expire(&self) {
+        if let Some(cached) = &mut *self.0.lock().await {
+            cached.expires_at = Instant::now();
+        }
+    }
+
     /// The consumers with their positions. Concurrent callers share one measurement.
     pub async fn get(
         &self,

@@ -74,6 +74,10 @@ pub(crate) fn take(edit: &mut Edit<'_>, take: &Take, capacity: Capacity) -> Exec
         let remaining = limit - taken.len() as u64;
         taken.extend(take_new(edit, take, remaining)?);
     }
+    if !take.is_dead && !taken.is_empty() {
+        // Whole seconds, so that most receives leave the header as it is.
+        edit.header.last_receive = Some(edit.clock - edit.clock % 1000);
+    }
     // If this attempt fails, no other record can be the cause.
     if let [Taken { handle, .. }] = taken[..] {
         let page = edit.page(PageId::of(handle.shard, handle.ordinal))?;
@@ -171,9 +175,7 @@ fn take_redeliveries(
                 continue;
             };
             if slot.may_become_dead && is_last_attempt(take, slot.receive_count) {
-                slot.is_dead = true;
-                slot.dead_since = Some(clock);
-                slot.make_visible();
+                slot.make_dead(clock);
             } else {
                 waiting.push((ordinal, slot));
             }
@@ -269,6 +271,7 @@ fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> O
         Action::Acknowledge => *place = None,
         Action::Restore if slot.is_dead => {
             slot.is_dead = false;
+            slot.is_restored = true;
             slot.dead_since = None;
             slot.receive_count = 0;
             slot.make_visible();
@@ -383,6 +386,9 @@ pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
 
 /// Moves each cursor that has to move, and begins a new epoch of it.
 pub(crate) fn move_cursors(edit: &mut Edit<'_>, command: &Move) -> Executed {
+    let clock = edit.clock;
+    edit.header.last_receive = None;
+    edit.header.moves += 1;
     for ShardCursor { shard, cursor, .. } in &command.cursors {
         let first = if cursor.is_closed {
             u64::MAX
@@ -391,14 +397,12 @@ pub(crate) fn move_cursors(edit: &mut Edit<'_>, command: &Move) -> Executed {
         };
         for id in edit.pages_from(*shard, 0) {
             for (ordinal, place) in edit.page(id)?.slots(id) {
-                let is_dead = place.as_ref().is_some_and(|slot| slot.is_dead);
-                let is_forgotten = if ordinal < first {
-                    !is_dead
-                } else {
-                    command.may_go_back
-                };
-                if is_forgotten {
-                    *place = None;
+                match place {
+                    _ if ordinal >= first && !command.may_go_back => {}
+                    Some(slot) if ordinal < first && slot.is_dead => {}
+                    // The other site has passed this record as a dead letter, so it has not processed it.
+                    Some(slot) if ordinal < first && slot.is_restored => slot.make_dead(clock),
+                    _ => *place = None,
                 }
             }
         }

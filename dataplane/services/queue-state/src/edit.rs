@@ -104,6 +104,8 @@ impl QueueState {
         response.normal = self.index.counts(Path::Normal);
         response.dead = self.index.counts(Path::DeadLetter);
         response.last_expiry = self.header.last_expiry;
+        response.last_receive = self.header.last_receive;
+        response.moves = self.header.moves;
         response.state_bytes = self.index.bytes();
         Ok(Applied { response, changes })
     }

@@ -476,6 +476,21 @@ fn with_dead_letter() -> Replica {
 }
 
 #[test]
+fn a_move_turns_a_replayed_record_that_it_passes_into_a_dead_letter_again() {
+    let mut replica = with_dead_letter();
+    let mut take = replica.take_of(&[4], 1, HOUR);
+    take.is_dead = true;
+    let letter = replica.send(Command::Take(take)).taken[0].handle;
+    assert_eq!(replica.settle(letter, Action::Restore, 0), Outcome::Done);
+    assert_eq!(replica.describe().dead.visible, 0);
+    assert!(replica.describe().last_receive.is_some());
+
+    let state = move_to(&mut replica, at(4), false);
+    assert_eq!((state.dead.visible, state.normal.visible), (1, 0));
+    assert_eq!(state.last_receive, None);
+}
+
+#[test]
 fn a_move_forward_passes_records_but_keeps_dead_letters_and_later_acknowledgements() {
     let mut replica = with_dead_letter();
     let state = move_to(&mut replica, at(2), false);

@@ -56,6 +56,9 @@ pub(crate) struct Slot {
     /// When the record became a dead letter, by the system clock. Release 0.3 stores no such time.
     #[prost(uint64, optional, tag = 8)]
     pub(crate) dead_since: Option<u64>,
+    /// Whether the record was a dead letter. Versions up to 0.5 drop this field.
+    #[prost(bool, tag = 9)]
+    pub(crate) is_restored: bool,
 }
 
 impl Slot {
@@ -65,6 +68,12 @@ impl Slot {
         } else {
             Path::Normal
         }
+    }
+
+    pub(crate) const fn make_dead(&mut self, clock: u64) {
+        self.is_dead = true;
+        self.dead_since = Some(clock);
+        self.make_visible();
     }
 
     /// Makes the record visible, and forgets its last receive so that it shares a run with more neighbours.

@@ -99,6 +99,12 @@ pub(crate) struct Header {
     /// When `expired` last grew. Version 0.3 drops this field.
     #[prost(uint64, optional, tag = 9)]
     pub(crate) last_expiry: Option<u64>,
+    /// The second in which a worker last received a record. A move of the queue removes it, and so do versions up to 0.5.
+    #[prost(uint64, optional, tag = 10)]
+    pub(crate) last_receive: Option<u64>,
+    /// The number of moves. Versions up to 0.5 drop this field.
+    #[prost(uint64, tag = 11)]
+    pub(crate) moves: u64,
 }
 
 pub(crate) fn decode<T: Message + Default>(value: &[u8]) -> Result<T, StateError> {

@@ -123,6 +123,8 @@ pub struct Backlog {
     pub expired: u64,
     /// The time since the last of those records was found.
     pub since_expiry: Option<Duration>,
+    /// The second in which a worker last received a record. `None` if none has since the queue was created or moved.
+    pub last_receive: Option<Timestamp>,
     pub state_bytes: u64,
     pub limit: Option<Limit>,
 }

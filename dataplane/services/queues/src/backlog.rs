@@ -126,6 +126,7 @@ impl Queues {
             expires_in: retention.saturating_sub(age(oldest)),
             expired: state.expired,
             since_expiry: state.last_expiry.map(since),
+            last_receive: state.last_receive.map(Timestamp::from_millis),
             state_bytes: state.state_bytes,
             limit,
         };

@@ -380,7 +380,8 @@ pub struct Marks {
     pub marks: Vec<Mark>,
 }
 
-/// Passes the records before the given cursors, without counting them as expired. Dead letters among them stay.
+/// Passes the records before the given cursors, without counting them as expired. Dead letters among them stay, and restored
+/// ones become dead letters again.
 #[derive(Clone, PartialEq, Message)]
 pub struct Move {
     /// As in [`Open`]: a closed cursor passes its whole shard.
@@ -441,6 +442,12 @@ pub struct Response {
     /// When `expired` last grew.
     #[prost(uint64, optional, tag = 12)]
     pub last_expiry: Option<u64>,
+    /// The second in which a worker last received a record, since the last `Move`.
+    #[prost(uint64, optional, tag = 13)]
+    pub last_receive: Option<u64>,
+    /// Changes with each `Move`.
+    #[prost(uint64, tag = 14)]
+    pub moves: u64,
 }
 
 impl Response {

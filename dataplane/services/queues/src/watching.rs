@@ -9,7 +9,7 @@ use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{Queue, Shard, ShardStatus, Stream};
 use anabranch_shard_api::ReplicaSelector;
 use futures_util::FutureExt as _;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::debug;
@@ -39,6 +39,8 @@ struct Watchers {
     queue: Queue,
     /// Limits the concurrent requests to the shards.
     requests: Semaphore,
+    /// [`Response::moves`] as it was last described.
+    moves: watch::Sender<u64>,
 }
 
 impl Queues {
@@ -54,6 +56,7 @@ impl Queues {
                 stream: Arc::clone(stream),
                 queue: queue.clone(),
                 requests: Semaphore::new(CONCURRENT_SHARDS),
+                moves: watch::Sender::new(0),
             });
             tokio::spawn(watchers.run_until_panic());
             feed
@@ -121,6 +124,10 @@ impl Watchers {
         let described = self.describe_or_open(detail).await;
         let failure = described.as_ref().err().cloned();
         self.feed.change(|view| view.failure = failure);
+        if let Ok(state) = &described {
+            (self.moves)
+                .send_if_modified(|known| std::mem::replace(known, state.moves) != state.moves);
+        }
         described
     }
 
@@ -140,12 +147,16 @@ impl Watchers {
         }
     }
 
-    /// Watches the shards, and starts again at intervals. Returns when the queue is deleted.
+    /// Watches the shards, and starts again at intervals and after a move. Returns when the queue is deleted.
     async fn watch_shards(self: &Arc<Self>) {
-        while timeout(CURSORS_AGE_MAX, self.follow_catalog())
-            .await
-            .is_err()
-        {}
+        let mut moves = self.moves.subscribe();
+        loop {
+            tokio::select! {
+                biased;
+                () = self.follow_catalog() => return,
+                _ = timeout(CURSORS_AGE_MAX, moves.changed()) => {}
+            }
+        }
     }
 
     /// Starts a watcher for each shard that may have new records. Returns when the queue is deleted.

@@ -6,16 +6,21 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
+use anabranch_domain::catalog::{Queue, Stream};
+use anabranch_pipe_api::failover::PositionKind;
 use anabranch_queues::{Path, Receipt, SettleEntry, Settlement};
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::{ApiError, Codec, ErrorKind, encode, shapes};
 use bytes::Bytes;
+use tokio::time::timeout;
 
+use crate::own_operations::refuse_on_standby;
 use crate::request::addressing::FoundQueue;
 use crate::request::{addressing, parse, queues};
 use crate::services::Services;
 
 const INVALID_HANDLE: &str = "The receipt handle is not valid.";
+const ROLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a request asks for one receipt handle.
 struct Requested {
@@ -151,6 +156,9 @@ async fn settle(
     if valid.is_empty() {
         return Ok(results);
     }
+    if matches!(valid[0].settlement, Settlement::Restore) {
+        check_replay(services, stream, queue).await?;
+    }
     let settled = services
         .queues
         .settle(stream, queue, path, &valid)
@@ -170,6 +178,17 @@ async fn settle(
         });
     }
     Ok(results)
+}
+
+/// Queues do not depend on the tables, which have the roles. If those do not respond, a queue that stands by accepts the replay, and
+/// its next move makes the records dead letters again.
+async fn check_replay(services: &Services, stream: &Stream, queue: &Queue) -> Result<(), ApiError> {
+    let (stream, queue) = (stream.name.as_str(), queue.name.as_str());
+    let checking = refuse_on_standby(services, PositionKind::Queue, stream, queue);
+    match timeout(ROLE_TIMEOUT, Box::pin(checking)).await {
+        Ok(Err(refusal)) if refusal.kind == ErrorKind::InvalidArgumentException => Err(refusal),
+        _ => Ok(()),
+    }
 }
 
 fn open(services: &Services, handle: &str) -> Option<Receipt> {

@@ -10,18 +10,20 @@
 use std::collections::BTreeSet;
 
 use anabranch_consumers::{
-    Application, Kind, Lease, STREAM_ATTRIBUTE, applications, leases, select_stream,
+    Application, Kind, Lease, RESET_ATTRIBUTE, STREAM_ATTRIBUTE, applications, leases,
+    select_stream,
 };
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::lineage::ShardFilter;
 use anabranch_domain::{SequenceNumber, Timestamp};
+use anabranch_pipe_api::failover::PositionKind;
 use anabranch_shard_api::{ReadFrom, StateRequest};
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{find_stream, parse};
+use super::{find_stream, parse, refuse_on_standby};
 use crate::access::Access;
 use crate::replicated_state::send_to_tables;
 use crate::request::checkpoint::number_before;
@@ -97,6 +99,7 @@ pub(super) async fn reset(
         .table(name)
         .unless_denied_by(access.stream_named(stream_name));
     access.require(TableOperation::BatchWriteItem.permission(), &table)?;
+    refuse_on_standby(services, PositionKind::Application, stream_name, name).await?;
     let count = replace_leases(services, application, stream, input.position).await?;
     // The permission for the table does not reveal which streams exist.
     let may_know = input.stream_name.is_some()
@@ -309,6 +312,7 @@ fn item(
         // A worker that still runs loses its lease, because the counter differs.
         "leaseCounter": { "N": now.as_millis().to_string() },
         "checkpoint": { "S": checkpoint.to_string() },
+        RESET_ATTRIBUTE: { "S": checkpoint.to_string() },
         // All members of an aggregated record are before the new position.
         "checkpointSubSequenceNumber": { "N": i32::MAX.to_string() },
         "ownerSwitchesSinceCheckpoint": { "N": "0" },

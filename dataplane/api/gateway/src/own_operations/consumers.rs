@@ -1,6 +1,6 @@
 //! `ListConsumers`: how far each consumer is behind. An operation of Anabranch.
 
-use anabranch_consumers::{ConsumerLag, Kind, measure};
+use anabranch_consumers::{ConsumerLag, Kind, Roles, measure};
 use anabranch_status::shapes::ConsumerList;
 use anabranch_wire::{Action, ApiError};
 use serde::Deserialize;
@@ -45,14 +45,16 @@ pub(super) async fn list(
         None => input.stream_name.is_none() && access.is_unlimited(),
     };
     let visible: Vec<&ConsumerLag> = lags.iter().filter(is_visible).collect();
+    // The lags are of use without their batch windows and their roles too.
+    let reports = pipes::reports(services, access).await.unwrap_or_default();
     let pipes = if visible.iter().any(|it| it.kind == Kind::Pipe) {
-        // The lags are of use without their batch windows too.
-        let pipes = pipes::all(services, access, &lags).await;
+        let pipes = pipes::of_reports(services, &reports, &lags).await;
         pipes.unwrap_or_default()
     } else {
         Vec::new()
     };
+    let roles = Roles::of(&reports, services.now());
     Ok(ConsumerList {
-        consumers: anabranch_status::consumers(&visible, &pipes),
+        consumers: anabranch_status::consumers(&visible, &pipes, &roles),
     })
 }

@@ -91,6 +91,11 @@ pub(super) async fn replay(
     check_choice(input)?;
     check_worker(&pipe)?;
     let name = &pipe.pipe_name;
+    if pipe.is_standby {
+        return Err(invalid_argument(format!(
+            "Pipe {name} stands by at this site. Try again when `anabranch failover` has made it active here."
+        )));
+    }
     if pipe.is_paused {
         let message = format!("Pipe {name} is paused: resume it first.");
         return Err(invalid_argument(message));

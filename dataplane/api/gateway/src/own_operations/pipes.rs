@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use anabranch_consumers::ConsumerLag;
+use anabranch_consumers::{ConsumerLag, Roles};
 use anabranch_domain::names::TABLES_STREAM;
-use anabranch_pipe_api::failover::{PIPE_ROLES, SOURCE_CONSUMERS};
+use anabranch_pipe_api::failover::PositionKind;
 use anabranch_pipe_api::pipe_state::{
-    HANDLED, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, TOTALS,
+    HANDLED, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, TOTALS,
     UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
 };
 use anabranch_status::shapes::{Level, Pipe, PipeList};
@@ -15,7 +15,7 @@ use anabranch_wire::{Action, ApiError};
 use bytes::Bytes;
 
 use super::pipe_catalog::api_error;
-use super::{OwnOperation, PipeWrite};
+use super::{OwnOperation, PipeWrite, refuse_on_standby};
 use crate::access::{Access, denied};
 use crate::pipe_content;
 use crate::replicated_state::send_to_state;
@@ -83,6 +83,9 @@ pub(super) async fn update(
     let stream = found.map(|pipe| pipe.stream_name.as_str());
     let target = access.pipe(&input.pipe_name, stream);
     access.require(OwnOperation::UpdatePipe.permission(), &target)?;
+    if let Some(stream) = stream.filter(|_| input.start.is_some() || input.skip_record.is_some()) {
+        refuse_on_standby(services, PositionKind::Pipe, stream, &input.pipe_name).await?;
+    }
     send_to_state(services, UPDATE_PIPE, body.clone()).await
 }
 
@@ -91,28 +94,29 @@ pub(crate) async fn reports(
     services: &Services,
     access: &Access<'_>,
 ) -> Result<PipeEntries, ApiError> {
-    let mut entries = PipeEntries::new();
-    // A request would create the stream of the state.
-    if services.snapshot().streams.contains_key(TABLES_STREAM) {
-        let input = ListPipeStateInput {
-            prefixes: [
-                HANDLED,
-                HEALTH,
-                LEASES,
-                PAUSED,
-                PIPE_ROLES,
-                SOURCE_CONSUMERS,
-                TOTALS,
-                WORKERS,
-            ]
-            .map(str::to_owned)
-            .into(),
-        };
-        let body = serde_json::to_vec(&input).unwrap_or_default();
-        entries = pipe_content::list(services, body.into()).await?.entries;
-    }
+    let prefixes = [
+        &[HANDLED, LEASES, PAUSED, TOTALS, WORKERS][..],
+        &Roles::PREFIXES,
+    ];
+    let mut entries = entries(services, &prefixes.concat()).await?;
     withhold_errors(access, &mut entries);
     Ok(entries)
+}
+
+/// The entries with these prefixes, decrypted.
+pub(super) async fn entries(
+    services: &Services,
+    prefixes: &[&str],
+) -> Result<PipeEntries, ApiError> {
+    // A request would create the stream of the state.
+    if !services.snapshot().streams.contains_key(TABLES_STREAM) {
+        return Ok(PipeEntries::new());
+    }
+    let input = ListPipeStateInput {
+        prefixes: prefixes.iter().map(|it| (*it).to_owned()).collect(),
+    };
+    let body = serde_json::to_vec(&input).unwrap_or_default();
+    Ok(pipe_content::list(services, body.into()).await?.entries)
 }
 
 /// All pipes that have ever run, or are in the catalog.
@@ -121,13 +125,21 @@ pub(super) async fn all(
     access: &Access<'_>,
     lags: &[ConsumerLag],
 ) -> Result<Vec<Pipe>, ApiError> {
-    let entries = reports(services, access).await?;
+    of_reports(services, &reports(services, access).await?, lags).await
+}
+
+/// Like [`all`], for a caller that has read the [`reports`] already.
+pub(super) async fn of_reports(
+    services: &Services,
+    entries: &PipeEntries,
+    lags: &[ConsumerLag],
+) -> Result<Vec<Pipe>, ApiError> {
     let snapshot = services.snapshot();
     let retention = |name: &str| {
         let stream = snapshot.streams.get(name)?;
         Some(Duration::from_hours(stream.retention_hours.into()))
     };
-    let mut reported = anabranch_status::pipes(&entries, lags, retention, services.now());
+    let mut reported = anabranch_status::pipes(entries, lags, retention, services.now());
     for pipe in &mut reported {
         warn_of_missing_stream(pipe, |name| snapshot.streams.contains_key(name));
     }

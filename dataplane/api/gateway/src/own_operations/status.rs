@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use anabranch_consumers::ConsumerLag;
+use anabranch_consumers::{ConsumerLag, Roles};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::{ShardId, StreamName, Timestamp};
@@ -105,6 +105,7 @@ fn visible_streams(access: &Access<'_>, snapshot: &Snapshot) -> Vec<Arc<Stream>>
 struct AllReaders {
     lags: Arc<[ConsumerLag]>,
     pipes: Vec<Pipe>,
+    roles: Roles,
     unavailable: Option<String>,
 }
 
@@ -113,10 +114,12 @@ impl AllReaders {
     async fn read(services: &Services, access: &Access<'_>) -> Self {
         let read = outlast_election(|| async {
             let lags = services.lags().await?;
-            let pipes = pipes::all(services, access, &lags).await?;
+            let reports = pipes::reports(services, access).await?;
+            let pipes = pipes::of_reports(services, &reports, &lags).await?;
             Ok(Self {
                 lags,
                 pipes,
+                roles: Roles::of(&reports, services.now()),
                 unavailable: None,
             })
         });
@@ -151,6 +154,7 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
         lags: &lags,
         pipes: &pipes,
         queues: &queues,
+        roles: &all.roles,
         unavailable: all.unavailable.as_deref(),
     };
     let sources = sources(services, access, &snapshot, now);
@@ -231,6 +235,7 @@ pub(super) async fn describe(
         lags: &lags,
         pipes: &pipes,
         queues: &queues,
+        roles: &all.roles,
         unavailable: all.unavailable.as_deref(),
     };
     let sources = sources(services, access, &snapshot, now);

@@ -8,6 +8,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::{LocalTime, SourceTime};
+
 /// Neighbours become one span if that makes no translation earlier by more than this.
 const SPREAD_MAX_MILLIS: i64 = 4_000;
 /// Beyond this number, the most similar neighbours become one span whatever their spread.
@@ -17,8 +19,8 @@ const SPANS_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Point {
-    pub(super) source: i64,
-    pub(super) local: i64,
+    pub(super) source: SourceTime,
+    pub(super) local: LocalTime,
 }
 
 /// The points from `first` up to the next span. The *distance* of a point is from its `local` to the `source` of the next point.
@@ -63,7 +65,7 @@ impl Timeline {
             if point.source <= previous.source {
                 return;
             }
-            let distance = point.source.saturating_sub(previous.local);
+            let distance = point.source.0.saturating_sub(previous.local.0);
             self.spans.push(Span {
                 first: previous,
                 distance_min: distance,
@@ -86,12 +88,12 @@ impl Timeline {
     }
 
     /// `None` if the position is before the first point.
-    pub(super) fn translate(&self, source: i64) -> Option<i64> {
+    pub(super) fn translate(&self, source: SourceTime) -> Option<LocalTime> {
         if let Some(newest) = self.newest.filter(|newest| newest.source <= source) {
             return Some(newest.local);
         }
         let span = self.spans.iter().rfind(|it| it.first.source <= source)?;
-        let by_distance = source.saturating_sub(span.distance_max);
+        let by_distance = LocalTime(source.0.saturating_sub(span.distance_max));
         Some(by_distance.max(span.first.local))
     }
 }
@@ -111,8 +113,8 @@ mod tests {
     /// A point every 2 s. The clock of the source is an hour ahead, and the opposite mirror is behind by `lag`.
     fn points(count: i64, lag: impl Fn(i64) -> i64) -> Vec<Point> {
         let point = |step| Point {
-            source: 3_600_000 + step * 2_000,
-            local: step * 2_000 - lag(step),
+            source: SourceTime(3_600_000 + step * 2_000),
+            local: LocalTime(step * 2_000 - lag(step)),
         };
         (0..count).map(point).collect()
     }
@@ -122,10 +124,10 @@ mod tests {
         let points = points(43_200, |step| step % 3 * 1_000);
         let timeline = timeline(&points);
         assert_eq!(timeline.spans.len(), 1);
-        assert_eq!(timeline.translate(points[0].source - 1), None);
+        assert_eq!(timeline.translate(SourceTime(points[0].source.0 - 1)), None);
         for point in points.iter().step_by(1_000) {
             let local = timeline.translate(point.source).expect("a time");
-            assert!((point.local - 4_000..=point.local).contains(&local));
+            assert!((point.local.minus(4_000)..=point.local).contains(&local));
         }
     }
 
@@ -134,10 +136,10 @@ mod tests {
         let mut points = points(1_000, |_| 0);
         points.drain(300..600);
         let timeline = timeline(&points);
-        let translate = |step: i64| timeline.translate(3_600_000 + step * 2_000);
-        assert_eq!(translate(200), Some(199 * 2_000));
-        assert_eq!(translate(599), Some(299 * 2_000));
-        assert_eq!(translate(700), Some(699 * 2_000));
+        let translate = |step: i64| timeline.translate(SourceTime(3_600_000 + step * 2_000));
+        assert_eq!(translate(200), Some(LocalTime(199 * 2_000)));
+        assert_eq!(translate(599), Some(LocalTime(299 * 2_000)));
+        assert_eq!(translate(700), Some(LocalTime(699 * 2_000)));
     }
 
     #[test]
@@ -145,10 +147,10 @@ mod tests {
         let points = points(2_000, |step| step * step % 97 * 1_000);
         let timeline = timeline(&points);
         assert_eq!(timeline.spans.len(), SPANS_MAX);
-        let mut proven = i64::MIN;
+        let mut proven = LocalTime(i64::MIN);
         for point in &points {
             proven = proven.max(point.local);
-            for source in [point.source, point.source + 1_999] {
+            for source in [point.source, SourceTime(point.source.0 + 1_999)] {
                 assert!(timeline.translate(source).expect("a time") <= proven);
             }
         }
@@ -156,9 +158,12 @@ mod tests {
 
     #[test]
     fn a_clock_that_was_set_back_at_the_source_holds_the_translation() {
-        let point = |source, local| Point { source, local };
+        let point = |source, local| Point {
+            source: SourceTime(source),
+            local: LocalTime(local),
+        };
         let timeline = timeline(&[point(100, 10), point(200, 20), point(150, 30)]);
-        assert_eq!(timeline.translate(160), Some(10));
+        assert_eq!(timeline.translate(SourceTime(160)), Some(LocalTime(10)));
         assert_eq!(timeline.newest(), Some(point(200, 20)));
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::CallError;
-use anabranch_pipe_api::failover::{PositionKind, Role, StorePositionsInput};
+use anabranch_pipe_api::failover::{LocalTime, PositionKind, StorePositionsInput};
 use anabranch_wire::ErrorKind;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -50,14 +50,16 @@ pub(crate) async fn carry_positions(run: Arc<Run>) -> Result<(), Stop> {
 
 async fn carry(run: &Run) -> Result<(), CallError> {
     let started = Instant::now();
-    let asked_at = run.services.server_now();
+    let asked_at = LocalTime(run.services.server_now());
     let Some(report) = run.services.source_positions().await? else {
         run.standby_gate.leave_open();
         return Ok(());
     };
     let has_taken_pipe = report.consumers.iter().any(|consumer| {
-        consumer.kind == PositionKind::Pipe && consumer.role.is_some_and(Role::is_active)
+        consumer.kind == PositionKind::Pipe && consumer.role.is_some_and(|role| role.is_active())
     });
+    // The pipes of a rebuilt site stand by only after the opposite mirror has found its new stream.
+    let is_role_open = has_taken_pipe && report.way_back.is_none();
     let input = StorePositionsInput {
         mirror_name: run.source.pipe.clone(),
         target_name: run.pipe().local_stream().to_owned(),
@@ -66,7 +68,7 @@ async fn carry(run: &Run) -> Result<(), CallError> {
     };
     run.services.store_positions(&input).await?;
 
-    if started.elapsed() < FRESH_WITHIN {
+    if started.elapsed() < FRESH_WITHIN && !(is_role_open && run.standby_gate.is_closed()) {
         if has_taken_pipe && run.standby_gate.is_closed() {
             sleep(PIPES_STOP_WITHIN).await;
         }

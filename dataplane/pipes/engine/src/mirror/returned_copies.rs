@@ -23,7 +23,7 @@ pub(crate) async fn decide(run: &Run) -> Result<(), CallError> {
             Err(error) if !error.is_transient() => None,
             answer => answer?,
         };
-        let until = report.and_then(|report| report.without_way_back_at);
+        let until = report.and_then(|report| report.without_way_back_at.map(|time| time.0));
         run.report.return_copies_until(until);
     }
     Ok(())

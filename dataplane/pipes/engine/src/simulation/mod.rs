@@ -9,6 +9,7 @@
 mod failures;
 mod mirrors;
 mod replays;
+mod sites;
 mod stories;
 mod targets;
 mod world;

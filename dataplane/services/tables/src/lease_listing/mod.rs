@@ -1,8 +1,10 @@
 //! `ListLeases`: the positions of all consumers, from the lease tables, the fan-out positions and the state of the pipes.
 
+mod first_checkpoints;
 mod renewals;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use anabranch_consumers::{LeaseKey, ListedLease};
 use anabranch_domain::Timestamp;
@@ -16,14 +18,17 @@ use anabranch_wire::versioned_json::decode;
 use memchr::memmem;
 use serde::de::DeserializeOwned;
 
+use self::first_checkpoints::FirstCheckpoints;
 use self::renewals::{Renewals, STOPPED_AFTER};
 use crate::fan_out_positions::decode_position;
 use crate::output::Output;
 use crate::stored_keys::{self, StoredKey};
+use crate::tables::definition::Definition;
 
-/// Lists leases, and learns from consecutive listings which workers have stopped.
+/// Lists leases, and learns from consecutive listings when applications have begun and which workers have stopped.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseListing {
+    first_checkpoints: FirstCheckpoints,
     renewals: Renewals,
 }
 
@@ -52,12 +57,28 @@ impl LeaseListing {
             }
         }
 
+        self.first_checkpoints.observe(&of_tables, now);
+        let mut began = HashMap::new();
+        for listed in &mut of_tables {
+            let table = began.entry(listed.lease.application.clone());
+            listed.began = *table.or_insert_with_key(|name| {
+                creation_time(name, values).max(self.first_checkpoints.began(name))
+            });
+        }
         self.renewals.remove_stopped_owners(&mut of_tables, now);
         listed.splice(..0, of_tables);
         let body =
             serde_json::to_vec(&listed).map_err(|error| StateError::Failed(error.to_string()))?;
         Ok(Output::without_changes(body.into()).into())
     }
+}
+
+/// In milliseconds since 1970.
+fn creation_time(table: &str, values: &Values) -> Option<u64> {
+    let stored = values.get(&stored_keys::definition(table))?;
+    let definition: Definition = serde_json::from_slice(stored).ok()?;
+    let since_1970 = Duration::try_from_secs_f64(definition.created.as_f64()?).ok()?;
+    u64::try_from(since_1970.as_millis()).ok()
 }
 
 /// The workers of pipes with a recent heartbeat.

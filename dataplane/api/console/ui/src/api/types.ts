@@ -69,6 +69,7 @@ export type Consumer = {
   Lag: Lag | null;
   Shards: ConsumerShard[];
   BatchWindowSeconds: number;
+  Role: SiteRole | null;
 };
 
 export type ConsumerKind = 'Application' | 'FanOut' | 'Pipe';
@@ -283,6 +284,7 @@ export type Pipe = {
   ErrorSince: number | null;
   IsPaused: boolean;
   IsStandby: boolean;
+  Role: SiteRole | null;
   HasLostWorker: boolean;
   Lag: Lag | null;
   BatchDueInSeconds?: number;
@@ -352,6 +354,7 @@ export type QueueStatus = {
   Backlog: Backlog | null;
   Allowed: string[];
   MayDiscard: boolean;
+  Role: SiteRole | null;
 };
 
 export type Rates = {
@@ -486,6 +489,8 @@ export type ShardStatus = Rates & {
   OpenedAt: number | null;
 };
 
+export type SiteRole = 'Active' | 'ActiveAtBothSites' | 'Standby' | 'StandbyButWorking';
+
 export type Size = {
   Records: number | null;
   VolumeBytes: number | null;
@@ -498,6 +503,7 @@ export type SourceConsumer = {
   Kind: PositionKind;
   Name: string;
   Start: number;
+  IsUnknown: boolean;
 };
 
 export type SourcePositions = {

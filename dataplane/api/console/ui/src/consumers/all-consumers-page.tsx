@@ -7,6 +7,7 @@ import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
 import { LagText, isBehind, lowerBound } from '../components/lag';
 import { LevelMark } from '../components/level';
+import { RoleText, isConflict } from '../components/role';
 import { useVisibleRows } from '../components/visible-rows';
 import { plural } from '../format';
 import { to } from '../router';
@@ -62,11 +63,13 @@ function Row({ consumer }: { consumer: Consumer }) {
   const { ConsumerName: name, StreamName: stream } = consumer;
   const owners = [...new Set(consumer.Shards.flatMap((shard) => shard.Owner ?? []))];
   const isSlow = isBehind(lowerBound(consumer.Shards), consumer);
+  const hasProblem = isSlow || isConflict(consumer.Role);
   return (
     <tr>
       <th scope="row">
-        {consumer.Lag || isSlow ? <LevelMark level={isSlow ? 'Warning' : 'Ok'} /> : null}{' '}
-        {stream === null ? name : <a href={`${to('streams', stream, 'consumers')}#${encodeURIComponent(name)}`}>{name}</a>}
+        {consumer.Lag || hasProblem ? <LevelMark level={hasProblem ? 'Warning' : 'Ok'} /> : null}{' '}
+        {stream === null ? name : <a href={`${to('streams', stream, 'consumers')}#${encodeURIComponent(name)}`}>{name}</a>}{' '}
+        <RoleText role={consumer.Role} />
       </th>
       <td class={isSlow ? 'text-Error' : ''}>
         <LagText lag={consumer.Lag} shards={consumer.Shards} />

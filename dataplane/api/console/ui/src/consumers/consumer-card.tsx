@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { call } from '../api/client';
 import type { Consumer } from '../api/types';
 import { isBehind, lowerBound } from '../components/lag';
+import { isConflict } from '../components/role';
 import { plural } from '../format';
 import { MoveDialog } from './move-dialog';
 import { ReaderCard } from './reader-card';
@@ -23,8 +24,9 @@ export function ConsumerCard({ stream, consumer, mayMove }: Props) {
   return (
     <ReaderCard
       name={name}
-      level={isSlow ? 'Warning' : lag && 'Ok'}
+      level={isSlow || isConflict(consumer.Role) ? 'Warning' : lag && 'Ok'}
       kind={workers > 0 ? `${KIND[kind]}, ${plural(workers, 'worker')}` : KIND[kind]}
+      role={consumer.Role}
       lag={lag}
       stream={stream}
       shards={shards}

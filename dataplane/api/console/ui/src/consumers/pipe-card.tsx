@@ -55,6 +55,8 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
           {pipe.Unmapped && <Message text={`; ${shorten(pipe.Unmapped)}`} />}
         </>
       }
+      // The state of a healthy pipe says that it stands by.
+      role={isWell && pipe.IsStandby ? null : pipe.Role}
       lag={pipe.Lag}
       lagText={mirror && mirror.LagSeconds !== null ? duration(mirror.LagSeconds) : undefined}
       stream={pipe.StreamName}

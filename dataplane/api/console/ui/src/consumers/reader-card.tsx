@@ -2,9 +2,10 @@
 
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Consumer, Lag, Level } from '../api/types';
+import type { Consumer, Lag, Level, SiteRole } from '../api/types';
 import { LagText } from '../components/lag';
 import { LevelMark } from '../components/level';
+import { RoleText } from '../components/role';
 import { useScrollTarget } from '../components/scroll-target';
 import { LagBars, ShardLags } from './shard-lags';
 
@@ -13,6 +14,7 @@ type Props = {
   /** Null if it is unknown. */
   level: Level | null;
   kind: ComponentChildren;
+  role: SiteRole | null;
   lag: Lag | null;
   /** Replaces the text for `lag`. */
   lagText?: ComponentChildren;
@@ -23,7 +25,7 @@ type Props = {
   children?: ComponentChildren;
 };
 
-export function ReaderCard({ name, level, kind, lag, lagText, stream, shards, isOpen, actions, children }: Props) {
+export function ReaderCard({ name, level, kind, role, lag, lagText, stream, shards, isOpen, actions, children }: Props) {
   const target = useScrollTarget(name);
   const [isExpanded, setExpanded] = useState(isOpen);
   const isSlow = level !== null && level !== 'Ok';
@@ -35,6 +37,7 @@ export function ReaderCard({ name, level, kind, lag, lagText, stream, shards, is
             {level && <LevelMark level={level} />} {name}
           </h2>
           <small>{kind}</small>
+          <RoleText role={role} />
         </div>
         <span class={`lag ${isSlow ? `text-${level}` : ''}`}>
           {lagText ?? <LagText lag={lag} shards={shards} />}

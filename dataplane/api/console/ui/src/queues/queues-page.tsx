@@ -4,6 +4,7 @@ import { session } from '../api/client';
 import type { Backlog, Problem, QueueStatus } from '../api/types';
 import { LevelMark } from '../components/level';
 import { Message } from '../components/message';
+import { RoleText } from '../components/role';
 import { useScrollTarget } from '../components/scroll-target';
 import { DeadLetters } from '../dead-letters/dead-letters';
 import { queueSource } from '../dead-letters/queue-source';
@@ -67,6 +68,7 @@ function QueueCard({ queue, problems, onChange }: { queue: QueueStatus; problems
           {(backlog || queue.Level !== 'Ok') && <LevelMark level={queue.Level} />} {queue.QueueName}
         </h2>
         {queue.Status === 'CREATING' && <small>creating</small>}
+        <RoleText role={queue.Role} />
         <span class="end">
           <ManageButtons kind="Queue" name={queue.QueueName} />
         </span>

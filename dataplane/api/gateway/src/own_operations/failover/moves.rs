@@ -7,6 +7,7 @@ use anabranch_domain::catalog::{
     CreateQueue, Queue, QueueAttributes, QueueStart, Snapshot, Stream, Tags,
 };
 use anabranch_domain::{QueueId, QueueUid, Timestamp};
+use anabranch_pipe_api::failover::LocalTime;
 use anabranch_pipe_api::pipe_state::{UPDATE_PIPE, UpdatePipeInput};
 use anabranch_queues::Direction;
 use anabranch_wire::ApiError;
@@ -26,8 +27,8 @@ pub(super) struct Destination<'a> {
 }
 
 impl<'a> Destination<'a> {
-    pub(super) fn new(stream: &'a Arc<Stream>, start: i64) -> Self {
-        let time = Timestamp::from_millis(u64::try_from(start).unwrap_or(0));
+    pub(super) fn new(stream: &'a Arc<Stream>, start: LocalTime) -> Self {
+        let time = Timestamp::from_millis(u64::try_from(start.0).unwrap_or(0));
         Self { stream, time }
     }
 }

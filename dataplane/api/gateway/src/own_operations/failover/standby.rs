@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
-use anabranch_consumers::SiteConsumers;
+use anabranch_consumers::{Roles, SiteConsumers};
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::copy_mark::OriginId;
 use anabranch_pipe_api::failover::{
-    CarriedPositions, ConsumerPosition, PositionKind, Role, SOURCE_CONSUMERS, StorePositionsInput,
+    CarriedConsumer, CarriedPositions, ConsumerPosition, PositionKind, Role, SOURCE_CONSUMERS,
+    StorePositionsInput, rules,
 };
 use anabranch_pipe_api::pipe_state::{LEASES, PipeLease};
 use anabranch_queues::Direction;
@@ -19,14 +20,27 @@ use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use super::moves::{self, Destination, LocalApplication};
-use super::plan::standby_role;
-use super::positions::{consumers_of, measured};
-use crate::own_operations::{entries, find_stream};
+use super::positions::{consumers_of, local, measured};
+use crate::own_operations::{entries, find_stream, pipes};
 use crate::request::errors::invalid_argument;
 use crate::services::Services;
 
-/// A consumer that stands by is moved when it is this much behind its position at the source.
-const FOLLOW_AFTER_MILLIS: i64 = 60_000;
+/// Rejects a command that changes what a consumer has yet to process, if the consumer would forget the change because it stands by.
+pub(crate) async fn refuse_on_standby(
+    services: &Services,
+    kind: PositionKind,
+    stream: &str,
+    name: &str,
+) -> Result<(), ApiError> {
+    let entries = pipes::entries(services, &Roles::PREFIXES).await?;
+    if Roles::of(&entries, services.now()).follows(kind, stream, name) {
+        return Err(invalid_argument(format!(
+            "The {kind} {name} stands by at this site and follows the other one, so it would forget this change. \
+             Try again when `anabranch failover` has made it active here."
+        )));
+    }
+    Ok(())
+}
 
 pub(in crate::own_operations) async fn store_positions(
     services: &Services,
@@ -39,24 +53,32 @@ pub(in crate::own_operations) async fn store_positions(
     };
 
     let own_id = OriginId::of(stream).to_number();
-    let is_taken = |it: &&ConsumerPosition| standby_role(None, it.role, own_id).is_some();
-    let taken: Vec<_> = carried.report.consumers.iter().filter(is_taken).collect();
+    let taken: Vec<_> = carried.taken_from(own_id).collect();
     if taken.is_empty() {
         return Ok(json!({}));
     }
     let site = measured(services).await?;
-    for local in consumers_of(services, &site, stream).await {
-        let Some(source) = taken.iter().find(|it| it.is(&local)) else {
+    let twins = consumers_of(services, &site, stream).await;
+    for (source, role) in &taken {
+        let ConsumerPosition { kind, name, .. } = &source.position;
+        // A pipe that is applied later must not deliver until the next report.
+        let is_missing_pipe = *kind == PositionKind::Pipe && site.health(name).is_none();
+        let missing = is_missing_pipe.then(|| ConsumerPosition {
+            role: site.role(*kind, stream.name.as_str(), name),
+            ..ConsumerPosition::new(*kind, name)
+        });
+        let twin = twins.iter().find(|it| it.is(*kind, name));
+        let Some(local) = twin.or(missing.as_ref()) else {
             continue;
         };
         let standby = Standby {
             services,
             site: &site,
             stream,
-            local: &local,
+            local,
         };
-        if let Err(error) = standby.follow(source, carried.start_of(source)).await {
-            warn!(stream = %stream.name, consumer = local.name, %error, "consumer does not follow the other site, retrying");
+        if let Err(error) = standby.follow(source, *role).await {
+            warn!(stream = %stream.name, consumer = name, %error, "consumer does not follow the other site, retrying");
         }
     }
     Ok(json!({}))
@@ -75,7 +97,7 @@ async fn store(
     let lease = lease.ok_or_else(|| invalid_argument(format!("No mirror {mirror} runs.")))?;
 
     let key = format!("{SOURCE_CONSUMERS}{mirror}");
-    let before = seen.get(&key).and_then(|it| decode(&key, it).ok());
+    let before = CarriedPositions::stored(&seen, mirror);
     let carried = CarriedPositions::after(before, lease.generation, input.asked_at, input.report);
     let is_stored = entries::replace(services, seen, &key, json!(carried)).await?;
     Ok(is_stored.then_some(carried))
@@ -90,15 +112,17 @@ struct Standby<'a> {
 }
 
 impl Standby<'_> {
-    async fn follow(&self, source: &ConsumerPosition, start: i64) -> Result<(), ApiError> {
+    async fn follow(&self, source: &CarriedConsumer, taken: Role) -> Result<(), ApiError> {
+        let now = local(self.services.now());
         let local = self.local;
-        let own_id = OriginId::of(self.stream).to_number();
-        let Some(role) = standby_role(local.role, source.role, own_id) else {
+        let Some(mut role) = Role::standby(local.role, taken, now) else {
             return Ok(());
         };
         let is_new = local.role != Some(role);
-        let position = local.processed_until;
-        let is_behind = position.is_some_and(|time| time < start - FOLLOW_AFTER_MILLIS);
+        let is_behind = rules::follows(source, local);
+        if is_behind {
+            role.placed_at = Some(now);
+        }
         if !is_new && !is_behind {
             return Ok(());
         }
@@ -114,7 +138,8 @@ impl Standby<'_> {
             info!(stream = %self.stream.name, consumer = local.name, "consumer stands by, because the other site has taken it");
         }
         if is_behind {
-            self.advance(Destination::new(self.stream, start)).await?;
+            self.advance(Destination::new(self.stream, source.start))
+                .await?;
         }
         Ok(())
     }

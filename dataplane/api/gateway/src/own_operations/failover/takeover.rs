@@ -1,20 +1,21 @@
 //! `FailOver`: takes the consumers of a mirror's source, with the positions that the mirror has carried. It never calls the source.
 //!
-//! **Invariant:** a consumer gets its active role only after it has moved. So an interrupted call can be repeated, and a repeated
-//! call does not move a consumer that has continued here meanwhile. It renews the role, because the source may have taken the
-//! consumer back without this site's knowledge.
+//! **Invariant:** a consumer gets its active role only after it has moved, so an interrupted call can be repeated. A repeated call
+//! renews the role, because the source may have taken the consumer back without this site's knowledge.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_consumers::{Application, SiteConsumers};
 use anabranch_domain::catalog::{QueueAttributes, Snapshot, Stream};
+use anabranch_pipe_api::failover::rules::{self, Movement, Twin};
 use anabranch_pipe_api::failover::{
-    CarriedPositions, ConsumerDetail, ConsumerPosition, FailOverInput, FailoverAction,
-    FailoverPlan, FailoverStep, PositionKind, Role, SOURCE_CONSUMERS,
+    CarriedConsumer, CarriedPositions, ConsumerDetail, ConsumerPosition, FailOverInput,
+    FailoverAction, FailoverPlan, FailoverStep, LocalTime, PositionKind, Role, SOURCE_CONSUMERS,
+    Work,
 };
 use anabranch_pipe_api::pipe_state::{
-    HEALTH, MirrorProgress, PAUSED, PipeEntries, StoredPipeHealth,
+    HEALTH, MirrorProgress, PAUSED, PipeEntries, PipePhase, StoredPipeHealth,
 };
 use anabranch_queues::Direction;
 use anabranch_wire::dynamodb::TableOperation;
@@ -23,13 +24,26 @@ use anabranch_wire::{Action, ApiError};
 use serde_json::json;
 use tracing::info;
 
+use super::gaps::{MirrorFacts, gaps};
 use super::moves::{self, Destination, LocalApplication};
-use super::plan::{Local, action, active_role};
+use super::positions::{consumers_of, local};
 use crate::access::Access;
 use crate::access::kinesis::ASSOCIATE_STREAMS_WITH_QUEUE;
 use crate::own_operations::{OwnOperation, entries, find_stream};
 use crate::request::errors::{invalid_argument, tables_unavailable};
 use crate::services::Services;
+
+const OVERWRITES: &str = "it upserts, so records that arrive late from the other site can overwrite newer rows: see \"Late records\" in the manual";
+const NO_TWIN: &str =
+    "it has no twin here, so nothing delivers its records while the other site is lost";
+const UNKNOWN_POSITION: &str = "the other site has never known its position";
+const NOT_REPORTED: &str =
+    "the other site has not reported it, so it continues at its own position";
+const OLD_POSITION: &str = "it repeats everything since it was last seen";
+const OLD_START: &str =
+    "it starts within a backlog that the mirror has copied, and may repeat all of it";
+/// The plan does not count the repeats of a consumer whose position is older than the copy by more than this.
+const POSITION_AGE_MAX_MILLIS: i64 = 60_000;
 
 pub(in crate::own_operations) async fn fail_over(
     services: &Services,
@@ -38,62 +52,80 @@ pub(in crate::own_operations) async fn fail_over(
 ) -> Result<FailoverPlan, ApiError> {
     let name = &input.pipe_name;
     let stored = entries::read(services, name, &[HEALTH, SOURCE_CONSUMERS]).await?;
-    let health: Option<StoredPipeHealth> = entry(&stored, HEALTH, name);
+    let key = format!("{HEALTH}{name}");
+    let health: Option<StoredPipeHealth> = stored.get(&key).and_then(|it| decode(&key, it).ok());
     let pipe = access.pipe(name, health.as_ref().map(|it| it.stream.as_str()));
     access.require(OwnOperation::UpdatePipe.permission(), &pipe)?;
-    let Some((stream_name, progress)) = health.and_then(|it| Some((it.stream, it.mirror?))) else {
+    let Some(
+        health @ StoredPipeHealth {
+            mirror: Some(progress),
+            ..
+        },
+    ) = &health
+    else {
         return Err(invalid_argument(format!("No mirror {name} has run.")));
     };
 
     let snapshot = services.snapshot();
-    let now = services.now();
     let mut plan = FailoverPlan {
         pipe_name: name.clone(),
-        stream_name,
-        time: now.as_millis().cast_signed(),
+        stream_name: health.stream.clone(),
+        time: local(services.now()),
         positions_at: None,
+        copied_until: progress.copied_until.map(LocalTime),
+        gaps: Vec::new(),
         caught_up_until: None,
         is_settling: false,
         has_way_back: false,
         steps: Vec::new(),
     };
-    let Some(carried) = entry::<CarriedPositions>(&stored, SOURCE_CONSUMERS, name) else {
+    let Some(carried) = CarriedPositions::stored(&stored, name) else {
         return Ok(plan);
     };
     // A mirror whose target was deleted must not hold up the other streams.
     let Ok(stream) = find_stream(&snapshot, &plan.stream_name) else {
         return Ok(plan);
     };
-    let listing = SiteConsumers::list(&snapshot, &*services.states, now);
+    let measuring = SiteConsumers::of_stream(
+        stream,
+        &snapshot,
+        &*services.shards,
+        &*services.states,
+        &*services.clock,
+    );
+    let site = measuring
+        .await
+        .map_err(|error| tables_unavailable(&error))?;
     let takeover = Takeover {
         services,
         access,
         input,
         snapshot: &snapshot,
         stream,
-        site: listing.await.map_err(|error| tables_unavailable(&error))?,
+        twins: consumers_of(services, &site, stream).await,
+        site,
         carried: &carried,
-        progress: &progress,
+        progress,
     };
     plan.positions_at = Some(carried.asked_at);
-    plan.caught_up_until = progress.copied_until.min(carried.copied_back_until());
+    plan.caught_up_until = plan.copied_until.min(carried.copied_back_until());
     plan.has_way_back = carried.report.way_back.is_some();
-    for source in carried.consumers() {
-        let step = takeover.step(source).await;
-        let is_moved = matches!(step.action, FailoverAction::Create | FailoverAction::Move);
-        plan.is_settling |= is_moved && carried.is_settling(source, progress.behind_at);
-        plan.steps.push(step);
+    takeover.add_steps(&mut plan).await;
+    if !input.dry_run {
+        // A source that returns now must learn of the failover with its first report.
+        services.positions.expire().await;
     }
-    Ok(plan)
-}
 
-fn entry<T: serde::de::DeserializeOwned>(
-    entries: &PipeEntries,
-    prefix: &str,
-    pipe: &str,
-) -> Option<T> {
-    let key = format!("{prefix}{pipe}");
-    decode(&key, entries.get(&key)?).ok()
+    let is_paused = takeover.site.has_pause(name) || health.phase == Some(PipePhase::Paused);
+    plan.gaps = gaps(&MirrorFacts {
+        name,
+        health,
+        carried: &carried,
+        copied_until: plan.copied_until,
+        dead_letters: takeover.site.dead_letters(name),
+        is_paused: is_paused && (plan.steps.iter()).any(|it| it.action != FailoverAction::Keep),
+    });
+    Ok(plan)
 }
 
 /// The failover of one mirror.
@@ -104,123 +136,241 @@ struct Takeover<'a> {
     snapshot: &'a Snapshot,
     stream: &'a Arc<Stream>,
     site: SiteConsumers,
+    /// The consumers of `stream`.
+    twins: Vec<ConsumerPosition>,
     carried: &'a CarriedPositions,
     progress: &'a MirrorProgress,
 }
 
 impl Takeover<'_> {
-    /// Takes one consumer, unless the call is a dry run. A failure does not stop the other consumers.
-    async fn step(&self, source: &ConsumerPosition) -> FailoverStep {
+    /// Takes the consumers, unless the call is a dry run. A failure does not stop the other consumers.
+    async fn add_steps(&self, plan: &mut FailoverPlan) {
+        let behind_at = self.progress.behind_at.map(LocalTime);
+        let sources: Vec<_> = self.carried.consumers().collect();
+        for source in &sources {
+            let step = self.step(source).await;
+            let is_taken = matches!(
+                step.action,
+                FailoverAction::Create | FailoverAction::Move | FailoverAction::Activate
+            );
+            plan.is_settling |= is_taken && self.carried.is_settling(source, behind_at);
+            plan.steps.push(step);
+        }
+        for twin in &self.twins {
+            if !sources
+                .iter()
+                .any(|it| it.position.is(twin.kind, &twin.name))
+            {
+                plan.steps.extend(self.keep_here(twin).await);
+            }
+        }
+    }
+
+    async fn step(&self, source: &CarriedConsumer) -> FailoverStep {
+        let there = &source.position;
         let mut step = FailoverStep {
-            kind: source.kind,
-            name: source.name.clone(),
-            action: FailoverAction::Fail,
-            seen_at: self.carried.seen_at(source),
-            start: self.carried.start_of(source),
-            problem: None,
-            is_ambiguous: source.detail == ConsumerDetail::IsAmbiguous,
+            start: source.start,
+            is_ambiguous: there.detail == ConsumerDetail::IsAmbiguous,
+            ..FailoverStep::new(there, FailoverAction::Fail, source.seen_at)
         };
-        match action(source, self.local(source), self.role(source)) {
-            Err(obstacle) => step.problem = Some(obstacle.to_string()),
-            Ok(FailoverAction::Leave) => step.action = FailoverAction::Leave,
-            Ok(action) => match self.take(source, action, step.start).await {
-                Ok(()) => {
-                    step.action = action;
-                    let gap = self.gap(source).filter(|_| action != FailoverAction::Keep);
-                    step.problem = gap.or(self.pause(source)).map(str::to_owned);
-                }
-                Err(error) => step.problem = Some(error.to_string()),
-            },
+        let here = self.position_here(there);
+        let action = match rules::action(source, self.twin(there, here.as_ref())) {
+            Ok(action) => action,
+            Err(obstacle) => {
+                step.problem = Some(obstacle.to_string());
+                return step;
+            }
+        };
+        if action == FailoverAction::Leave {
+            step.action = action;
+            step.warnings
+                .extend(here.is_none().then(|| NO_TWIN.to_owned()));
+            return step;
+        }
+        if let Err(error) = self.take(source, here.as_ref(), action).await {
+            step.problem = Some(error.to_string());
+            return step;
+        }
+
+        step.action = action;
+        step.problem = self.pause(there).map(str::to_owned);
+        if action == FailoverAction::Keep {
+            return step;
+        }
+        // The position of an idle twin says nothing about a consumer that stays where it is.
+        if action != FailoverAction::Activate || there.work != Work::None {
+            step.problem = self.gap(source).map(str::to_owned).or(step.problem);
+        }
+        let start = match action {
+            FailoverAction::Activate => here.and_then(|it| it.processed_until),
+            _ => Some(source.start),
+        };
+        if there.processed_until.is_none() {
+            step.warnings.push(UNKNOWN_POSITION.to_owned());
+        } else if let Some(warning) = self.uncounted_repeats(source, action) {
+            step.warnings.push(warning.to_owned());
+        } else {
+            step.repeated_seconds = start.and_then(|start| self.repeated_seconds(there, start));
+        }
+        let is_pipe = there.kind == PositionKind::Pipe;
+        if is_pipe && self.site.health(&there.name).is_some_and(|it| it.upserts) {
+            step.warnings.push(OVERWRITES.to_owned());
         }
         step
     }
 
-    fn role(&self, source: &ConsumerPosition) -> Option<Role> {
+    /// Takes a consumer that the source did not have at its last report. A false alarm may have created it there since, and this
+    /// site would stand by for it when the link returns. `None` if it is a pipe that runs, or if the caller may not change it.
+    async fn keep_here(&self, twin: &ConsumerPosition) -> Option<FailoverStep> {
+        let is_pipe = twin.kind == PositionKind::Pipe;
+        if (is_pipe && !twin.is_standby()) || twin.detail == ConsumerDetail::IsAmbiguous {
+            return None;
+        }
+        let action = if Role::is_taken(twin.role, None) {
+            FailoverAction::Keep
+        } else {
+            FailoverAction::Activate
+        };
+        self.authorize(twin, action).ok()?;
+        let mut step = FailoverStep::new(twin, action, self.carried.asked_at);
+        step.problem = is_pipe.then(|| NOT_REPORTED.to_owned());
+        if !self.input.dry_run
+            && let Err(error) = self.activate(twin, PipeEntries::new()).await
+        {
+            step.action = FailoverAction::Fail;
+            step.problem = Some(error.to_string());
+        }
+        Some(step)
+    }
+
+    fn role(&self, consumer: &ConsumerPosition) -> Option<Role> {
         let stream = self.stream.name.as_str();
-        self.site.role(source.kind, stream, &source.name)
+        self.site.role(consumer.kind, stream, &consumer.name)
     }
 
     fn application(&self, name: &str) -> LocalApplication<'_> {
         moves::find_application(self.snapshot, &self.site.leases, self.stream, name)
     }
 
-    fn local(&self, source: &ConsumerPosition) -> Local {
-        let name = &source.name;
-        match source.kind {
-            PositionKind::Application => match self.application(name) {
-                LocalApplication::Missing => Local::Missing,
-                LocalApplication::ReadsOthers => Local::ReadsOthers,
-                LocalApplication::Found(_) if self.input.running.contains(name) => Local::Running,
-                LocalApplication::Found(_) => Local::Waiting,
-            },
-            PositionKind::Pipe => {
-                let pipes = self.site.pipes(self.stream.name.as_str());
-                match pipes.iter().find(|it| it.name == *name).map(|it| it.detail) {
-                    None => Local::Missing,
-                    Some(ConsumerDetail::IsStandby) => Local::Waiting,
-                    Some(ConsumerDetail::IsPaused) => Local::Paused,
-                    Some(_) => Local::Running,
-                }
+    /// The position of a consumer at this site, if it exists here.
+    fn position_here(&self, there: &ConsumerPosition) -> Option<ConsumerPosition> {
+        let ConsumerPosition { kind, name, .. } = there;
+        let measured = self.twins.iter().find(|it| it.is(*kind, name)).cloned();
+        // The leases of an earlier stream say nothing.
+        measured.or_else(|| {
+            let has_leases = *kind == PositionKind::Application
+                && matches!(self.application(name), LocalApplication::Found(_));
+            has_leases.then(|| ConsumerPosition {
+                work: Work::None,
+                ..ConsumerPosition::new(*kind, name)
+            })
+        })
+    }
+
+    fn twin<'a>(&self, there: &ConsumerPosition, here: Option<&'a ConsumerPosition>) -> Twin<'a> {
+        let name = &there.name;
+        let is_application = there.kind == PositionKind::Application;
+        match here {
+            Some(here) if is_application && self.input.running.contains(name) => {
+                Twin::Running(here)
             }
-            PositionKind::Queue => match moves::find_queue(self.stream, name) {
-                Some(_) => Local::Waiting,
-                None => Local::Missing,
-            },
+            Some(here) => Twin::Found(here),
+            None if is_application
+                && matches!(self.application(name), LocalApplication::ReadsOthers) =>
+            {
+                Twin::ReadsOthers
+            }
+            None => Twin::Missing,
         }
     }
 
+    /// Why the consumer repeats more than the times of the records here can tell.
+    fn uncounted_repeats(
+        &self,
+        source: &CarriedConsumer,
+        action: FailoverAction,
+    ) -> Option<&'static str> {
+        let limit = source.seen_at.plus(POSITION_AGE_MAX_MILLIS);
+        if self.progress.copied_until.map(LocalTime) > Some(limit) {
+            return Some(OLD_POSITION);
+        }
+        let behind_at = self.progress.behind_at.map_or(LocalTime::OLDEST, LocalTime);
+        let has_worked = source.position.work != Work::None;
+        (action != FailoverAction::Activate && has_worked && source.start <= behind_at)
+            .then_some(OLD_START)
+    }
+
+    /// The span of the records from `start` on that the consumer has got at the source.
+    fn repeated_seconds(&self, there: &ConsumerPosition, start: LocalTime) -> Option<u64> {
+        let end = match there.work {
+            Work::Until(time) => time,
+            Work::None => return Some(0),
+            Work::Unknown => return None,
+        };
+        let millis = end.millis_since(start.max(local(self.stream.created)));
+        Some(u64::try_from(millis).unwrap_or(0).div_ceil(1_000))
+    }
+
     /// Why a pipe that this site has taken does not run.
-    fn pause(&self, source: &ConsumerPosition) -> Option<&'static str> {
-        let key = format!("{PAUSED}{}", source.name);
-        let is_paused = source.kind == PositionKind::Pipe && self.site.entries.contains_key(&key);
-        (is_paused && source.detail != ConsumerDetail::IsPaused)
+    fn pause(&self, there: &ConsumerPosition) -> Option<&'static str> {
+        let is_paused = there.kind == PositionKind::Pipe && self.site.has_pause(&there.name);
+        (is_paused && there.detail != ConsumerDetail::IsPaused)
             .then_some("it is paused here: run `anabranch pipe resume`")
     }
 
     /// Why this site may lack records that the consumer has not processed.
-    fn gap(&self, source: &ConsumerPosition) -> Option<&'static str> {
-        let position = source.processed_until?;
-        if Some(position) < self.progress.copied_since {
+    fn gap(&self, source: &CarriedConsumer) -> Option<&'static str> {
+        let position = source.position.processed_until?;
+        if Some(position) < self.progress.copied_since.map(LocalTime) {
             return Some("the mirror has not copied all records that it has yet to process");
         }
         let retention = Duration::from_hours(self.stream.retention_hours.into());
         let horizon = self.services.now().minus(retention);
-        let start = Destination::new(self.stream, self.carried.start_of(source)).time;
+        let start = Destination::new(self.stream, source.start).time;
         (start.max(self.stream.created) < horizon)
             .then_some("records that it has yet to process may have expired here")
     }
 
     async fn take(
         &self,
-        source: &ConsumerPosition,
+        source: &CarriedConsumer,
+        here: Option<&ConsumerPosition>,
         action: FailoverAction,
-        start: i64,
     ) -> Result<(), ApiError> {
-        self.authorize(source, action)?;
+        let there = &source.position;
+        self.authorize(there, action)?;
         if self.input.dry_run {
             return Ok(());
         }
         if matches!(action, FailoverAction::Create | FailoverAction::Move) {
-            self.place(source, Destination::new(self.stream, start))
-                .await?;
+            let direction = match here.map(|here| rules::movement(source, here)) {
+                Some(Movement::Forward) => Direction::Forward,
+                _ => Direction::Any,
+            };
+            let to = Destination::new(self.stream, source.start);
+            self.place(there, to, direction).await?;
         }
+        let mut pause = PipeEntries::new();
+        if there.detail == ConsumerDetail::IsPaused && action != FailoverAction::Keep {
+            pause.insert(format!("{PAUSED}{}", there.name), json!(true));
+        }
+        self.activate(there, pause).await
+    }
 
-        let name = &source.name;
+    /// Stores the active role of a consumer, together with `entries`. The role outranks that of `consumer`.
+    async fn activate(
+        &self,
+        consumer: &ConsumerPosition,
+        mut entries: PipeEntries,
+    ) -> Result<(), ApiError> {
+        let ConsumerPosition { kind, name, .. } = consumer;
         let stream = self.stream.name.as_str();
         let source_id = self.carried.report.origin_id;
-        let now = self.services.now().as_millis();
-        let role = active_role(self.role(source), source.role, source_id, now);
-        let mut written = PipeEntries::from([(Role::key(source.kind, stream, name), json!(role))]);
-        if source.detail == ConsumerDetail::IsPaused && action != FailoverAction::Keep {
-            written.insert(format!("{PAUSED}{name}"), json!(true));
-        }
-        entries::write(self.services, PipeEntries::new(), written).await?;
-        info!(
-            stream,
-            consumer = name,
-            start,
-            "consumer taken from the other site"
-        );
+        let now = local(self.services.now());
+        let role = Role::active(self.role(consumer), consumer.role, source_id, now);
+        entries.insert(Role::key(*kind, stream, name), json!(role));
+        entries::write(self.services, PipeEntries::new(), entries).await?;
+        info!(stream, consumer = name, "consumer is active at this site");
         Ok(())
     }
 
@@ -256,7 +406,12 @@ impl Takeover<'_> {
     }
 
     /// Moves the consumer, or creates it.
-    async fn place(&self, source: &ConsumerPosition, to: Destination<'_>) -> Result<(), ApiError> {
+    async fn place(
+        &self,
+        source: &ConsumerPosition,
+        to: Destination<'_>,
+        direction: Direction,
+    ) -> Result<(), ApiError> {
         let services = self.services;
         let name = &source.name;
         match source.kind {
@@ -269,7 +424,7 @@ impl Takeover<'_> {
             }
             PositionKind::Pipe => moves::move_pipe(services, name, to).await,
             PositionKind::Queue => match moves::find_queue(self.stream, name) {
-                Some(queue) => moves::move_queue(services, queue, to, Direction::Any).await,
+                Some(queue) => moves::move_queue(services, queue, to, direction).await,
                 None => moves::create_queue(services, name, attributes(source.detail), to).await,
             },
         }

@@ -194,6 +194,7 @@ impl PipeReport {
             dead_letters,
             discards,
             has_standby: pipe.has_standby,
+            upserts: pipe.target.upserts(),
             mirror: self.mirror_into(pipe.local_stream()),
             target_differences: health.target_differences,
             needs_move: health.needs_move,

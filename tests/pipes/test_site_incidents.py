@@ -1,0 +1,306 @@
+"""Two sites off the usual path of a failover: false alarms, twins, dead letters, gaps and late records."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pipes.mirrors import create, manifest
+from pipes.stand_ins import manifests
+from pipes.test_catalog import apply
+from pipes.test_formats import listed
+from pipes.test_two_sites import Audit, Site, leave_behind, queue_arn, sites
+
+import pytest
+
+from docs.pages import blocks
+from harness import kinesis as k
+from harness.clock import needs_faketime
+from harness.consumers import drain
+from harness.credentials import OWNER, Key
+from harness.server import Server, binary
+from harness.waiting import eventually
+
+pytestmark = needs_faketime
+
+
+@pytest.fixture
+def pair(tmp_path) -> Iterator[tuple[Site, Site]]:
+    """Two sites that mirror each other's stream `orders`."""
+    with sites(tmp_path) as (first, second):
+        for site in (first, second):
+            create(site.kinesis, "orders", 1)
+        second.mirror(first)
+        first.mirror(second)
+        for site in (second, first):
+            site.run("pipe", "wait", "mirror-orders")
+        yield first, second
+
+
+def saved(name: str) -> str:
+    (text,) = [block.text for block in blocks("docs/operate/second-site.md") if block.argument == name]
+    return text
+
+
+def wait_for_status(site: Site, text: str) -> None:
+    status = lambda: site.run("status", "orders")  # noqa: E731
+    eventually(lambda: text in status(), seconds=60, what=text, details=status)
+
+
+def jobs(site: Site) -> set[bytes]:
+    return set(drain(site.kinesis, "jobs"))
+
+
+def test_a_false_alarm_is_called_off_and_does_not_spoil_the_next_failover(pair):
+    first, second = pair
+    audit = Audit()
+    apply(first.server, audit.manifest("first"))
+    apply(second.server, audit.manifest("second", standby=True))
+    first.add_application("billing")
+    first.run("queue", "create", "jobs", "--stream", "orders")
+    eventually(lambda: len(second.starts()) == 3, what="the positions")
+    second.run("failover")
+    wait_for_status(first, "standing by")
+    leave_behind(first, second)
+
+    done = first.write("done")
+    assert first.process("billing") == jobs(first) == done
+    for kind, name in (("application", "billing"), ("queue", "jobs")):
+        wait_for_status(first, f"The {kind} {name} stands by, but processes records here")
+    assert "standing by, but working" in first.run("consumers")
+    assert "stands by at this site" in first.run("consumers", "reset", "billing", "--to", "latest", "--watch", "0s", status=1)
+    assert "stands by at this site" in first.run("pipe", "move", "audit", "--to", "trim-horizon", status=1)
+    role = 'anabranch_consumer_active{consumer="jobs",kind="queue",stream="orders"} 0'
+    eventually(lambda: role in first.server.metrics(), seconds=40, what="the metric")
+
+    assert first.run("failover").count("continue at its own position") >= 2
+    assert first.process("billing") == jobs(first) == set()
+    wait_for_status(second, "standing by")
+    assert "Healthy" in first.run("status", "orders")
+
+    second.run("pipe", "wait", "mirror-orders")
+    leave_behind(first, second)
+    second.wait_for_positions("billing", "jobs")
+    waiting = first.write("waiting")
+    second.run("pipe", "wait", "mirror-orders")
+    first.server.kill()
+    second.run("failover")
+    assert second.process("billing") == jobs(second) == waiting
+    audit.close()
+
+
+@pytest.mark.nightly
+def test_a_false_alarm_is_called_off_before_the_link_returns(pair):
+    first, second = pair
+    first.run("queue", "create", "jobs", "--stream", "orders")
+    eventually(second.starts, what="the positions")
+    for site in pair:
+        site.link.silence()
+    second.run("failover")
+    assert "has taken 1 consumer" in first.run("failover")
+    for site in pair:
+        site.link.repair()
+    wait_for_status(second, "standing by")
+    assert "standing by" not in first.run("status", "orders")
+
+
+@pytest.mark.nightly
+def test_twins_that_began_later_make_no_consumer_skip_its_backlog(pair):
+    first, second = pair
+    first.add_application("billing")
+    first.run("queue", "create", "jobs", "--stream", "orders")
+    done = first.write("done")
+    assert first.process("billing") == jobs(first) == done
+    second.run("pipe", "wait", "mirror-orders")
+    leave_behind(first, second)
+    second.wait_for_positions("billing", "jobs", beyond=3)
+    backlog = first.write("backlog")
+    second.run("pipe", "wait", "mirror-orders")
+    leave_behind(first, second)
+
+    second.run("queue", "create", "jobs", "--stream", "orders")
+    second.run("consumers", "reset", "billing", "--stream", "orders", "--to", "latest", "--create")
+    trial = second.write("trial")
+    assert second.process("billing") == trial
+    first.run("pipe", "wait", "mirror-orders")
+    leave_behind(first, second)
+    first.wait_for_positions("billing")
+    wait_for_status(first, "The queue jobs is active at both sites")
+
+    assert first.run("failover").count("continue at its own position") == 2
+    wait_for_status(second, "standing by")
+    second.run("failover")
+    assert second.process("billing") == jobs(second) == backlog | trial
+
+
+@pytest.mark.nightly
+def test_twins_that_wait_at_latest_get_the_backlog(pair):
+    first, second = pair
+    first.add_application("billing")
+    first.run("queue", "create", "jobs", "--stream", "orders")
+    second.add_application("billing")
+    tables = second.dynamodb
+    (lease,) = tables.scan(TableName="billing")["Items"]
+    tables.put_item(TableName="billing", Item=lease | {"checkpoint": {"S": "LATEST"}})
+    backlog = first.write("backlog")
+    second.run("pipe", "wait", "mirror-orders")
+    leave_behind(first, second)
+
+    trial = second.write("trial")
+    shard = second.kinesis.get_shard_iterator(StreamName="orders", ShardId=lease["leaseKey"]["S"], ShardIteratorType="TRIM_HORIZON")
+    last = second.kinesis.get_records(ShardIterator=shard["ShardIterator"])["Records"][-1]
+    tables.put_item(TableName="billing", Item=lease | {"checkpoint": {"S": last["SequenceNumber"]}})
+    second.run("queue", "create", "jobs", "--stream", "orders")
+    assert jobs(second) == set()
+    second.run("pipe", "wait", "mirror-orders")
+    first.server.kill()
+    second.run("failover")
+    assert second.process("billing") == jobs(second) == backlog | trial
+
+
+@pytest.mark.nightly
+def test_a_twin_of_a_pipe_that_was_never_reported_is_taken_with_a_warning(pair):
+    first, second = pair
+    audit = Audit()
+    first.add_application("billing")
+    eventually(second.starts, what="the positions")
+    first.server.kill()
+    apply(second.server, audit.manifest("second", standby=True))
+    wait_for_status(second, "standing by")
+    assert "pipe audit of orders: the other site has not reported it" in second.run("failover", status=3)
+    eventually(lambda: listed(second.server, "audit")["State"] == "running", what="the twin")
+    audit.wait_for(second.write("outage"), "second")
+    audit.close()
+
+
+@pytest.mark.nightly
+def test_a_replayed_job_is_never_forgotten(pair):
+    first, second = pair
+    first.run("queue", "create", "jobs", "--stream", "orders", "--max-receive-count", "1", "--visibility-timeout", "1s")
+    first.kinesis.put_record(StreamName="orders", PartitionKey="key", Data=b"failed")
+    receive = lambda: first.kinesis.receive_queue_records(QueueARN=queue_arn(first), WaitTimeSeconds=1)  # noqa: E731
+    is_dead = lambda: "failed" in first.run("queue", "dead", "jobs")  # noqa: E731
+    eventually(lambda: receive() and is_dead(), what="the dead letter")
+    second.run("pipe", "wait", "mirror-orders")
+    leave_behind(first, second)
+    leave_behind(first, second)
+    second.wait_for_positions("jobs")
+
+    first.link.silence()
+    assert "1 replayed" in first.run("queue", "replay", "jobs", "--all")
+    second.run("failover")
+    assert second.write("outage") == jobs(second)
+    first.link.repair()
+    eventually(is_dead, seconds=90, what="the dead letter at the site that stands by")
+    assert "stands by at this site" in first.run("queue", "replay", "jobs", "--all", status=1)
+    first.run("failover", "--wait", "1m")
+    first.run("queue", "replay", "jobs", "--all")
+    assert b"failed" in jobs(first)
+
+
+def put_record_that_only_the_first_site_accepts(first: Site) -> None:
+    first.kinesis.update_max_record_size(StreamARN=k.stream_arn("orders"), MaxRecordSizeInKiB=2048)
+    k.wait_active(first.kinesis, "orders")
+    first.kinesis.put_record(StreamName="orders", PartitionKey="key", Data=b"large" * 300_000)
+
+
+def test_a_stuck_copy_is_in_the_plan_and_other_streams_can_fail_over_alone(pair):
+    first, second = pair
+    create(first.kinesis, "other", 1)
+    second.mirror(first, "other")
+    first.add_application("billing")
+    put_record_that_only_the_first_site_accepts(first)
+    eventually(lambda: listed(second.server, "mirror-orders")["Phase"] == "Blocked", what="the blocked mirror")
+    second.run("pipe", "wait", "mirror-other")
+    eventually(lambda: second.starts() and listed(second.server, "mirror-other")["Mirror"]["Positions"], what="the positions")
+
+    assert "billing" not in second.run("failover", "--stream", "other")
+    assert "no mirror copies missing" in second.run("failover", "--stream", "missing", status=2)
+    plan = second.run("failover", "--dry-run", status=3)
+    assert f"from {first.link.endpoint} to this site, {second.server.endpoint}" in plan
+    assert "orders: the mirror mirror-orders is blocked by a record" in plan
+
+
+@pytest.mark.nightly
+def test_a_dead_letter_of_the_mirror_is_skipped_at_neither_site(pair):
+    first, second = pair
+    create(second.kinesis, "failed", 1)
+    _, mirror = manifest("mirror-orders", {"arn": k.stream_arn("orders"), "endpoint": first.link.endpoint}, "orders").split("---")
+    mirror = json.loads(mirror)
+    mirror["spec"] |= {"onFailure": {"stream": "failed"}, "retry": {"attempts": 1}}
+    apply(second.server, json.dumps(mirror))
+    first.add_application("billing")
+    put_record_that_only_the_first_site_accepts(first)
+    wait_for_status(second, "dead letter waits")
+    assert "has left out records as dead letters" in second.run("failover", "--wait", "1m", status=3)
+
+    assert second.write("outage") == second.process("billing")
+    leave_behind(first, second)
+    leave_behind(first, second)
+    first.wait_for_positions("billing")
+    assert "the other site's mirror has left out" in first.run("failover", "--wait", "1m", status=3)
+    assert any(data.startswith(b"large") for data in first.process("billing"))
+
+
+@pytest.mark.nightly
+def test_a_failover_warns_of_upserts_and_the_trigger_of_the_manual_keeps_newer_rows(pair, postgres):
+    first, second = pair
+    postgres.query("CREATE TABLE orders (id int PRIMARY KEY, version int, state text)")
+    postgres.query(saved("keep-newer.sql"))
+    spec = {"stream": "orders", "to": {"postgresql": {"url": postgres.url, "table": "orders", "upsert": {"key": ["id"]}}}}
+    apply(first.server, manifests({"table": spec}))
+    apply(second.server, manifests({"table": spec | {"standby": True}}))
+    second.wait_for_positions("table")
+
+    def change(site: Site, version: int, state: str) -> None:
+        data = json.dumps({"id": 1, "version": version, "state": state}).encode()
+        site.kinesis.put_record(StreamName="orders", PartitionKey="1", Data=data)
+        site.run("pipe", "wait", "table")
+
+    first.link.silence()
+    change(first, 1, "paid")
+    assert "pipe table of orders: it upserts" in second.run("failover")
+    eventually(lambda: listed(second.server, "table")["State"] == "running", what="the twin")
+    change(second, 2, "shipped")
+    first.link.repair()
+    for pipe in ("mirror-orders", "table"):
+        second.run("pipe", "wait", pipe)
+    assert listed(second.server, "table")["Counts"]["Delivered"] == 2
+    assert postgres.query("SELECT state FROM orders") == [("shipped",)]
+    postgres.query("DROP TABLE orders")
+
+
+@pytest.mark.nightly
+def test_the_permissions_of_the_manual_suffice(tmp_path):
+    keys = tmp_path / "keys.yaml"
+    keys.write_text(f"{saved('keys.yaml')}\n{OWNER.yaml()}\n")
+    keys.chmod(0o600)
+
+    def run(server: Server, *arguments: str, key: tuple[str, str] = (OWNER.access_key, OWNER.secret_key)) -> str:
+        env = {"ANABRANCH_DATA_DIR": str(server.data_dir), "AWS_ACCESS_KEY_ID": key[0], "AWS_SECRET_ACCESS_KEY": key[1]}
+        command = [binary(), *arguments, "--endpoint-url", server.endpoint]
+        done = subprocess.run(command, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=150)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    audit = Audit()
+    with ExitStack() as stack:
+        stack.callback(audit.close)
+        first, second = (stack.enter_context(Server("--credentials", str(keys), anonymous=False)) for _ in range(2))
+        for site in (first, second):
+            run(site, "streams", "create", "orders")
+        mirror_key = Key("AKIAMIRROR", "replace-this-secret-1", "mirror")
+        for site, source in ((first, second), (second, first)):
+            mirror = manifest("mirror", {"arn": k.stream_arn("orders"), "endpoint": source.endpoint}, "orders", mirror_key)
+            (tmp_path / "site.yaml").write_text(f"{mirror}\n---\n{audit.manifest('any', standby=site is second)}")
+            run(site, "apply", "-f", str(tmp_path / "site.yaml"))
+        run(first, "queue", "create", "jobs", "--stream", "orders")
+        run(first, "consumers", "reset", "billing", "--stream", "orders", "--to", "trim-horizon", "--create")
+        eventually(lambda: "billing, pipe audit, queue jobs" in run(second, "status", "orders"), what="the positions")
+
+        engineer = ("AKIAFAILOVER", "replace-this-secret-2")
+        for site in (second, first):
+            assert "has taken 3 consumers" in run(site, "failover", "--wait", "1m", key=engineer)
+            assert "billing" in run(site, "consumers", key=engineer)
+            assert "jobs" in run(site, "status", "orders", key=engineer)

@@ -6,13 +6,15 @@
 operator:
   replicas: 2
   resources:
+    requests: {cpu: 250m, memory: 256Mi}
     limits: {memory: 768Mi}
 
 gateway:
-  replicas: 3
+  # Two in each zone, because the Service sends a client only to the gateways of its own zone.
+  replicas: 6
   defaultReplicationFactor: 3
   resources:
-    requests: {cpu: 500m, memory: 512Mi}
+    requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 512Mi}
 
 worker:

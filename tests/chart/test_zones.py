@@ -27,5 +27,16 @@ def test_gateways_must_spread_only_if_the_nodes_have_zones(zones: str, rule: str
     ("value", "zones"), [("replicas=3", 3), ("replicas=6", None), ("autoscaling.enabled=true", None), ("nodeSelector.a=b", None)]
 )
 def test_a_gateway_waits_for_its_zone_only_if_that_blocks_no_other(value: str, zones: int | None) -> None:
-    pod = production_spec("Deployment", "anabranch-gateway", f"--set=gateway.{value}")["template"]["spec"]
+    pod = production_spec("Deployment", "anabranch-gateway", f"--set=gateway.replicas=3,gateway.{value}")["template"]["spec"]
     assert pod["topologySpreadConstraints"][0].get("minDomains") == zones
+
+
+def test_each_zone_has_two_gateways() -> None:
+    assert production_spec("Deployment", "anabranch-gateway")["replicas"] == 6
+
+
+@pytest.mark.parametrize("component", ["operator", "worker"])
+def test_operators_and_workers_request_cpu_time_and_spread_over_nodes(component: str) -> None:
+    pod = production_spec("Deployment", f"anabranch-{component}")["template"]["spec"]
+    assert pod["containers"][0]["resources"]["requests"]["cpu"] == "250m"
+    assert "kubernetes.io/hostname" in [it["topologyKey"] for it in pod["topologySpreadConstraints"]]

@@ -10,7 +10,7 @@ from e2e.installation import CHART, Installation, install, load_image
 from harness.cluster import Cluster
 
 VALUES = (
-    *(f"{part}.resources.requests.{it}" for part in ("gateway", "worker", "pool") for it in ("cpu=50m", "memory=64Mi")),
+    *(f"{part}.resources.requests.{it}" for part in ("operator", "gateway", "worker", "pool") for it in ("cpu=50m", "memory=64Mi")),
     "pool.storage.size=1Gi",
     # The chart's default, which `install` shortens.
     "placement.replaceAfterSeconds=600",

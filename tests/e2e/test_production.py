@@ -31,6 +31,7 @@ VALUES = {
     "image": {"pullPolicy": "Never"},
     "podUser": USER,
     "commonLabels": {"team": "shop"},
+    "operator": {"resources": SMALL},
     "gateway": {"resources": SMALL},
     "worker": {"resources": SMALL, "serviceAccountName": "own-worker"},
     "pool": {"resources": SMALL, "serviceAccountName": "own-shard", "storage": {"size": "1Gi"}},

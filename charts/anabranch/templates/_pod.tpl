@@ -58,6 +58,23 @@ readinessProbe:
 {{- with $found }}{{ toYaml . }}{{ end -}}
 {{- end -}}
 
+{{/* Prefers other nodes and zones for the pods of a component that has several: (list . "worker" .Values.worker). */}}
+{{- define "anabranch.spread" -}}
+{{- $selector := include "anabranch.selector" (list (index . 0) (index . 1)) -}}
+{{- if gt (int (index . 2).replicas) 1 -}}
+topologySpreadConstraints:
+  {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+  - maxSkew: 1
+    topologyKey: {{ . }}
+    whenUnsatisfiable: ScheduleAnyway
+    matchLabelKeys: [pod-template-hash]
+    labelSelector:
+      matchLabels:
+        {{- $selector | nindent 8 }}
+  {{- end }}
+{{- end -}}
+{{- end -}}
+
 {{/* Labels and annotations of a component's pods: (list . "gateway" .Values.gateway). */}}
 {{- define "anabranch.podMetadata" -}}
 {{- $top := index . 0 -}}

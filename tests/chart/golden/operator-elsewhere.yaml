@@ -379,6 +379,20 @@ data:
               summary: 'Mirror {{ $labels.pipe }} is {{ $value | humanizeDuration }} behind its source'
               runbook: docs/runbooks/mirror-lag.md
               console: '/console/pipes'
+          - alert: AnabranchMirrorPositions
+            # A mirror that does not reach its source has an alert of its own.
+            expr: |
+              (
+                max by (cluster, namespace, stream, pipe) (anabranch_mirror_positions_age_seconds) > 60
+                or max by (cluster, namespace, stream, pipe) (anabranch_mirror_unknown_positions) > 0
+              )
+              unless max by (cluster, namespace, stream, pipe) (anabranch_mirror_lag_seconds) > 60
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: 'Mirror {{ $labels.pipe }} has old or unknown positions of consumers, so a failover would repeat records'
+              runbook: docs/runbooks/mirror-positions.md
+              console: '/console/pipes'
           - alert: AnabranchQueueLimitReached
             expr: max by (cluster, namespace, stream, queue) (anabranch_queue_limit_reached) == 1
             for: 5m
@@ -1240,7 +1254,7 @@ spec:
         app.kubernetes.io/part-of: anabranch
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
-        checksum/config: 96e2e55c0a11ad6155f4f44173f027c947d9ae2005ac7de7e087e6a11593bfd3
+        checksum/config: 79cff47eb5bb09d76d8c6e259d271d5d0d0691c1e9015ad047dc2d9a7a56eb24
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

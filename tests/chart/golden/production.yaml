@@ -1009,6 +1009,25 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
       tolerations:
       - key: control
         operator: Exists
@@ -1134,6 +1153,25 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
       containers:
         - name: worker
           image: registry.example/anabranch@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
@@ -1441,6 +1479,20 @@ spec:
           annotations:
             summary: 'Mirror {{ $labels.pipe }} is {{ $value | humanizeDuration }} behind its source'
             runbook: docs/runbooks/mirror-lag.md
+            console: '/console/pipes'
+        - alert: AnabranchMirrorPositions
+          # A mirror that does not reach its source has an alert of its own.
+          expr: |
+            (
+              max by (cluster, namespace, stream, pipe) (anabranch_mirror_positions_age_seconds) > 60
+              or max by (cluster, namespace, stream, pipe) (anabranch_mirror_unknown_positions) > 0
+            )
+            unless max by (cluster, namespace, stream, pipe) (anabranch_mirror_lag_seconds) > 60
+          for: 5m
+          labels: {severity: warning}
+          annotations:
+            summary: 'Mirror {{ $labels.pipe }} has old or unknown positions of consumers, so a failover would repeat records'
+            runbook: docs/runbooks/mirror-positions.md
             console: '/console/pipes'
         - alert: AnabranchQueueLimitReached
           expr: max by (cluster, namespace, stream, queue) (anabranch_queue_limit_reached) == 1

@@ -889,7 +889,7 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
 spec:
-  replicas: 3
+  replicas: 6
   strategy:
     type: RollingUpdate
     # A new pod is ready before an old one is removed.
@@ -921,7 +921,6 @@ spec:
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: DoNotSchedule
           nodeTaintsPolicy: Honor
-          minDomains: 3
           matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
@@ -993,7 +992,7 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 500m
+              cpu: 250m
               memory: 512Mi
           securityContext:
             allowPrivilegeEscalation: false
@@ -1065,6 +1064,25 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
       containers:
         - name: operator
           image: localhost/anabranch:0.6.0
@@ -1119,8 +1137,8 @@ spec:
             limits:
               memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 250m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1169,6 +1187,25 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
       containers:
         - name: worker
           image: localhost/anabranch:0.6.0
@@ -2135,8 +2172,8 @@ spec:
         limits:
           memory: 768Mi
         requests:
-          cpu: 10m
-          memory: 64Mi
+          cpu: 250m
+          memory: 256Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -2163,8 +2200,8 @@ spec:
         limits:
           memory: 768Mi
         requests:
-          cpu: 10m
-          memory: 64Mi
+          cpu: 250m
+          memory: 256Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -2223,8 +2260,8 @@ spec:
             limits:
               memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 250m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -21,6 +21,9 @@ spec:
       {{- end }}
       securityContext:
         {{- include "anabranch.podSecurity" . | nindent 8 }}
+      {{- with include "anabranch.spread" (list . "operator" .Values.operator) }}
+      {{- . | nindent 6 }}
+      {{- end }}
       {{- with include "anabranch.scheduling" (list . .Values.operator) }}
       {{- . | nindent 6 }}
       {{- end }}

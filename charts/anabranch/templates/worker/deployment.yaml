@@ -22,6 +22,9 @@ spec:
       {{- end }}
       securityContext:
         {{- include "anabranch.podSecurity" . | nindent 8 }}
+      {{- with include "anabranch.spread" (list . "worker" .Values.worker) }}
+      {{- . | nindent 6 }}
+      {{- end }}
       {{- with include "anabranch.scheduling" (list . .Values.worker) }}
       {{- . | nindent 6 }}
       {{- end }}

@@ -174,7 +174,8 @@ impl Kubectl {
     pub(crate) fn gateway(&self, deadline: Instant) -> Result<Gateway, Failure> {
         let service = self.first("service", GATEWAYS, deadline)?.ok_or_else(|| {
             Failure::Other(anyhow!(
-                "no gateway in this namespace: choose another one with -n, or install the chart"
+                "no gateway in this namespace: choose another one with -n, or install the chart. \
+                 Without the chart, no operator acts on the objects of a namespace"
             ))
         })?;
         let namespace = service["metadata"]["namespace"]

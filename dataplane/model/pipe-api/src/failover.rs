@@ -17,10 +17,8 @@ mod timeline;
 use serde::{Deserialize, Serialize};
 
 pub use self::carried::{CarriedConsumer, CarriedPositions};
-pub use self::report::{
-    ConsumerDetail, ConsumerPosition, PositionKind, PositionReport, WayBack, Work,
-};
-pub use self::role::Role;
+pub use self::report::{ConsumerDetail, ConsumerPosition, PositionReport, WayBack, Work};
+pub use self::role::{PositionKind, Role};
 pub use self::time::{LocalTime, SourceTime};
 
 /// `source-consumers/PIPE`: the [`CarriedPositions`] of a mirror.

@@ -31,8 +31,8 @@ use anabranch_wire::{Action, ApiError, ErrorKind, own_limits};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use failover::refuse_on_standby;
 pub(crate) use pipe_catalog::CatalogOperation;
+pub(crate) use pipes::refuse_on_standby;
 pub(crate) use pipes::reports as pipe_reports;
 
 use self::manifests::ManifestRequest;

@@ -15,10 +15,11 @@ use anabranch_wire::{Action, ApiError};
 use bytes::Bytes;
 
 use super::pipe_catalog::api_error;
-use super::{OwnOperation, PipeWrite, refuse_on_standby};
+use super::{OwnOperation, PipeWrite};
 use crate::access::{Access, denied};
 use crate::pipe_content;
 use crate::replicated_state::send_to_state;
+use crate::request::errors::invalid_argument;
 use crate::services::Services;
 
 /// Executes `WritePipeState`.
@@ -117,6 +118,23 @@ pub(super) async fn entries(
     };
     let body = serde_json::to_vec(&input).unwrap_or_default();
     Ok(pipe_content::list(services, body.into()).await?.entries)
+}
+
+/// Rejects a command that changes what a consumer has yet to process, if the consumer would forget the change because it stands by.
+pub(crate) async fn refuse_on_standby(
+    services: &Services,
+    kind: PositionKind,
+    stream: &str,
+    name: &str,
+) -> Result<(), ApiError> {
+    let entries = entries(services, &Roles::PREFIXES).await?;
+    if Roles::of(&entries, services.now()).follows(kind, stream, name) {
+        return Err(invalid_argument(format!(
+            "The {kind} {name} stands by at this site and follows the other one, so it would forget this change. \
+             Try again when `anabranch failover` has made it active here."
+        )));
+    }
+    Ok(())
 }
 
 /// All pipes that have ever run, or are in the catalog.

@@ -2,30 +2,9 @@
 //!
 //! A site describes its own consumers with [`LocalTime`]. The mirror reads the same JSON with [`SourceTime`](super::SourceTime).
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
 
-use super::{LocalTime, Role};
-
-/// A consumer whose position the server keeps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PositionKind {
-    /// An application of the Kinesis Client Library.
-    Application,
-    Pipe,
-    Queue,
-}
-
-impl fmt::Display for PositionKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Application => "application",
-            Self::Pipe => "pipe",
-            Self::Queue => "queue",
-        })
-    }
-}
+use super::{LocalTime, PositionKind, Role};
 
 /// Where the consumers of a stream are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,31 @@
 //! Whether a consumer is active or stands by at a site, and how a site learns that the other one has taken it. Pure.
 
+use std::fmt;
+
 use anabranch_wire::versioned_json::decode;
 use serde::{Deserialize, Serialize};
 
-use super::{LocalTime, PIPE_ROLES, PositionKind, ROLES};
+use super::{LocalTime, PIPE_ROLES, ROLES};
 use crate::pipe_state::PipeEntries;
+
+/// A consumer whose position the server keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PositionKind {
+    /// An application of the Kinesis Client Library.
+    Application,
+    Pipe,
+    Queue,
+}
+
+impl fmt::Display for PositionKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Application => "application",
+            Self::Pipe => "pipe",
+            Self::Queue => "queue",
+        })
+    }
+}
 
 /// What the last failover of a consumer means for one site. A consumer has no role before its first failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

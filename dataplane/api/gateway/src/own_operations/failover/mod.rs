@@ -11,6 +11,5 @@ mod standby;
 mod takeover;
 
 pub(super) use self::positions::describe_positions;
-pub(crate) use self::standby::refuse_on_standby;
 pub(super) use self::standby::store_positions;
 pub(super) use self::takeover::fail_over;

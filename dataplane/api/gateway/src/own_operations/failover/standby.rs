@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use anabranch_consumers::{Roles, SiteConsumers};
+use anabranch_consumers::SiteConsumers;
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::copy_mark::OriginId;
 use anabranch_pipe_api::failover::{
@@ -21,26 +21,9 @@ use tracing::{info, warn};
 
 use super::moves::{self, Destination, LocalApplication};
 use super::positions::{consumers_of, local, measured};
-use crate::own_operations::{entries, find_stream, pipes};
+use crate::own_operations::{entries, find_stream};
 use crate::request::errors::invalid_argument;
 use crate::services::Services;
-
-/// Rejects a command that changes what a consumer has yet to process, if the consumer would forget the change because it stands by.
-pub(crate) async fn refuse_on_standby(
-    services: &Services,
-    kind: PositionKind,
-    stream: &str,
-    name: &str,
-) -> Result<(), ApiError> {
-    let entries = pipes::entries(services, &Roles::PREFIXES).await?;
-    if Roles::of(&entries, services.now()).follows(kind, stream, name) {
-        return Err(invalid_argument(format!(
-            "The {kind} {name} stands by at this site and follows the other one, so it would forget this change. \
-             Try again when `anabranch failover` has made it active here."
-        )));
-    }
-    Ok(())
-}
 
 pub(in crate::own_operations) async fn store_positions(
     services: &Services,

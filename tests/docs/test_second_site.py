@@ -26,18 +26,20 @@ from harness.slow_link import MBIT, SlowLink
 from harness.waiting import eventually
 
 PAGE = "docs/operate/second-site.md"
+SETUP_PAGE = "docs/operate/second-site-setup.md"
 RECORD = re.compile(r"order-\d+")
 
 
 def section(heading: str) -> list[Block]:
     """The blocks below a heading of the page. The empty heading stands for the introduction."""
-    lines = (ROOT / PAGE).read_text().splitlines()
+    page = SETUP_PAGE if heading.startswith("Prepare") else PAGE
+    lines = (ROOT / page).read_text().splitlines()
 
     def heading_of(block: Block) -> str:
         above = lines[: int(block.place.rpartition(":")[2])]
         return next((line.removeprefix("## ") for line in reversed(above) if line.startswith("## ")), "")
 
-    found = [block for block in blocks(PAGE) if heading_of(block) == heading]
+    found = [block for block in blocks(page) if heading_of(block) == heading]
     assert found, heading
     return found
 

@@ -9,8 +9,9 @@ from pathlib import Path
 from e2e.installation import CHART, Installation, install, load_image
 from harness.cluster import Cluster
 
+COMPONENTS = ("operator", "gateway", "worker", "pool")
 VALUES = (
-    *(f"{part}.resources.requests.{it}" for part in ("operator", "gateway", "worker", "pool") for it in ("cpu=50m", "memory=64Mi")),
+    *(f"{part}.resources.requests.{it}" for part in COMPONENTS for it in ("cpu=50m", "memory=64Mi")),
     "pool.storage.size=1Gi",
     # The chart's default, which `install` shortens.
     "placement.replaceAfterSeconds=600",

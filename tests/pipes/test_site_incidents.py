@@ -148,8 +148,7 @@ def test_twins_that_wait_at_latest_get_the_backlog(pair):
     leave_behind(first, second)
 
     trial = second.write("trial")
-    shard = second.kinesis.get_shard_iterator(StreamName="orders", ShardId=lease["leaseKey"]["S"], ShardIteratorType="TRIM_HORIZON")
-    last = second.kinesis.get_records(ShardIterator=shard["ShardIterator"])["Records"][-1]
+    last = k.read_all(second.kinesis, "orders", lease["leaseKey"]["S"])[-1]
     tables.put_item(TableName="billing", Item=lease | {"checkpoint": {"S": last["SequenceNumber"]}})
     second.run("queue", "create", "jobs", "--stream", "orders")
     assert jobs(second) == set()

@@ -53,7 +53,7 @@ pub struct ConsumerLag {
     pub possible_streams: Vec<StreamName>,
     /// All shards that the consumer has not finished. Without a known stream, all that it has leases for.
     pub shards: Vec<ShardLag>,
-    /// The start of a pipe, or the creation of a lease table.
+    /// The start of a pipe, the creation of a lease table, or the time at which an application began at `LATEST`.
     pub began: Option<Timestamp>,
     /// The second in which the newest record arrived that a worker has processed since the consumer was last moved.
     pub worked_until: Option<Timestamp>,

@@ -183,7 +183,8 @@ async fn settle(
 /// Queues do not depend on the tables, which have the roles. If those do not respond, a queue that stands by accepts the replay, and
 /// its next move makes the records dead letters again.
 async fn check_replay(services: &Services, stream: &Stream, queue: &Queue) -> Result<(), ApiError> {
-    let (stream, queue) = (stream.name.as_str(), queue.name.as_str());
+    let stream = stream.name.as_str();
+    let queue = queue.name.as_str();
     let checking = refuse_on_standby(services, PositionKind::Queue, stream, queue);
     match timeout(ROLE_TIMEOUT, Box::pin(checking)).await {
         Ok(Err(refusal)) if refusal.kind == ErrorKind::InvalidArgumentException => Err(refusal),

@@ -22,9 +22,9 @@
 //! `apply` writes, `status` builds conditions (pure), and `reconcile` calls them in this order. The controllers of a
 //! namespace share one [`context::Context`].
 //!
-//! **Invariants.** Only the holder of a namespace's Lease writes there. A former holder is fenced by the resource
-//! version of each object that it read. The operator never writes a `spec` that a user owns. Puts and reads of records
-//! do not need the operator.
+//! **Invariants.** Only the holder of a namespace's Lease writes there, except that any operator deletes
+//! `lost_gateways`. A former holder is fenced by the resource version of each object that it read. The operator never
+//! writes a `spec` that a user owns. Puts and reads of records do not need the operator.
 
 pub mod apply_cache;
 mod archives;
@@ -40,6 +40,7 @@ pub mod failures;
 pub mod health;
 pub mod installations;
 pub mod leader_election;
+mod lost_gateways;
 pub mod metrics;
 pub mod namespace;
 pub mod options;

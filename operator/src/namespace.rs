@@ -37,6 +37,7 @@ use crate::events::{EventMessage, EventRecorder, reshard_events};
 use crate::failures::Failures;
 use crate::health::{HealthMetrics, HealthPublisher};
 use crate::installations::Settings;
+use crate::lost_gateways::delete_lost_gateways;
 use crate::metrics::{Metrics, NamespaceMetrics};
 use crate::pipes::PipeController;
 use crate::pools::{self, Conditions, PoolController};
@@ -248,6 +249,11 @@ impl Namespace {
     /// Runs the controllers until `shutdown` or the failure of a task, and waits for their tasks.
     pub async fn run(&self, shutdown: &CancellationToken) -> anyhow::Result<()> {
         let tasks = Tasks::new(shutdown);
+        // The process has checked the gateways of its own namespace since its start.
+        if self.name != self.process.options.namespace {
+            let checks = delete_lost_gateways(self.process.client.clone(), self.name.clone());
+            tasks.spawn("gateway checks", checks);
+        }
         let removal = Removal {
             client: &self.process.client,
             namespace: &self.name,

@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use crate::Options;
 use crate::installations::{self, InstallationMetrics};
 use crate::leader_election::{LeaderElector, LeaseThread};
+use crate::lost_gateways::delete_lost_gateways;
 use crate::metrics::Metrics;
 use crate::namespace::{Namespace, Process};
 use crate::options::Watch;
@@ -68,6 +69,8 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     let admin = serve_admin(&options, registry, &tasks).await?;
     let leases = LeaseThread::start(client()).await?;
     let client = client().await?;
+    let gateway_checks = delete_lost_gateways(client.clone(), options.namespace.clone());
+    tasks.spawn("gateway checks", gateway_checks);
 
     let own_leases = leases.adding(&options.settings.pod_defaults.common_metadata());
     let elector = LeaderElector::new(&own_leases, &options.namespace, options.pod_name.clone());

@@ -35,6 +35,11 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "anabranch.selector" (list . "gateway") | nindent 14 }}
+    # The operator checks whether the node of a gateway is lost.
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: {{ include "anabranch.operatorNamespace" . }}}}
+          podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: operator}}
   egress:
     {{- include "anabranch.egress" . | nindent 4 }}
     - ports: [{port: 4569, protocol: TCP}]

@@ -48,6 +48,13 @@ spec:
     - {ports: [{port: 80, protocol: TCP}], to: [{ipBlock: {cidr: 169.254.169.254/32}}]}
     - {ports: [{port: 988, protocol: TCP}], to: [{ipBlock: {cidr: 169.254.169.252/32}}]}
     {{- end }}
+    # The check whether the node of a gateway is lost.
+    - ports: [{port: 9567, protocol: TCP}]
+      to:
+        - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: gateway}}
+          {{- if $isWide }}
+          namespaceSelector: {}
+          {{- end }}
     # State and load of shard pods.
     - ports: [{port: 4569, protocol: TCP}, {port: 9567, protocol: TCP}]
       to:

@@ -13,6 +13,7 @@ mod idle_timeout;
 mod internal_tls;
 mod listener;
 mod log_limit;
+mod loss;
 pub mod rpc_stream;
 mod tls;
 mod watched_file;
@@ -27,6 +28,7 @@ pub use internal_tls::{
 };
 pub use listener::{ClientTimeouts, Connections};
 pub use log_limit::LogLimit;
+pub use loss::is_handshake_lost;
 pub use rpc_stream::{
     MESSAGE_BYTES_MAX, NumberedRequest, NumberedResponse, RequestBatches, RpcClient, Transport,
 };

@@ -1,0 +1,161 @@
+//! Deletes the gateways of a lost node, which takes them out of the Service long before Kubernetes notices the loss (ADR 47).
+//!
+//! A standby operator does this too, because the leader may be on the lost node. That needs no Lease: a gateway has no state, and the
+//! name of its pod is never used again.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use anabranch_catalog_kube::{ReadyPods, follow_ready_pods, with_causes};
+use anabranch_net::is_handshake_lost;
+use futures_util::StreamExt as _;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, DeleteParams};
+use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+/// The chart gives every gateway this admin port.
+const GATEWAY_PORT: u16 = 9567;
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A gateway is silent if this many handshakes in a row are lost, which takes about two seconds.
+const HANDSHAKES: u32 = 12;
+const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(100);
+const DELETE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Never returns.
+pub(crate) async fn delete_lost_gateways(client: kube::Client, namespace: String) {
+    let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
+    let latest = Mutex::new(ReadyPods::default());
+    let note_ready = |ready| *latest.lock() = ready;
+    let checks = async {
+        let mut watched = WatchedGateways::default();
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let ready = latest.lock().clone();
+            let answering = answering_gateways(&ready).await;
+            let lost = watched.lost(&ready, &answering);
+            join_all(lost.iter().map(|name| delete(&pods, &namespace, name))).await;
+        }
+    };
+    tokio::join!(follow_ready_pods(client, &namespace, &note_ready), checks);
+}
+
+async fn answering_gateways(ready: &ReadyPods) -> BTreeSet<String> {
+    let mut checks = Vec::new();
+    for (name, address) in &ready.gateways {
+        let answer = answers(SocketAddr::new(*address, GATEWAY_PORT));
+        checks.push(async move { answer.await.then(|| name.clone()) });
+    }
+    join_all(checks).await.into_iter().flatten().collect()
+}
+
+/// Ends at the first answer, so a healthy gateway in the same region gets one handshake.
+async fn answers(gateway: SocketAddr) -> bool {
+    let mut handshakes = FuturesUnordered::new();
+    for earlier in 0..HANDSHAKES {
+        handshakes.push(async move {
+            sleep(HANDSHAKE_INTERVAL * earlier).await;
+            is_handshake_lost(gateway).await
+        });
+    }
+    while let Some(is_lost) = handshakes.next().await {
+        if !is_lost {
+            return true;
+        }
+    }
+    false
+}
+
+/// The next check repeats a deletion that has failed.
+async fn delete(pods: &Api<Pod>, namespace: &str, pod: &str) {
+    match timeout(DELETE_TIMEOUT, pods.delete(pod, &DeleteParams::default())).await {
+        Ok(Ok(_)) => warn!(namespace, pod, "deleted a gateway whose node is silent"),
+        Ok(Err(failure)) => {
+            let failure = with_causes(&failure);
+            warn!(namespace, pod, %failure, "cannot delete a silent gateway");
+        }
+        Err(_) => warn!(namespace, pod, "deletion of a silent gateway timed out"),
+    }
+}
+
+/// The ready gateways that have answered this operator at least once.
+///
+/// Only these can count as lost. Otherwise a firewall or a lasting fault would have each replacement deleted in turn.
+#[derive(Default)]
+struct WatchedGateways(BTreeSet<String>);
+
+impl WatchedGateways {
+    /// The gateways whose silence is a fault of their own node, and not of this operator's node or of a link between zones.
+    fn lost(&mut self, ready: &ReadyPods, answering: &BTreeSet<String>) -> Vec<String> {
+        self.0.retain(|name| ready.gateways.contains_key(name));
+        self.0.extend(answering.iter().cloned());
+        if 2 * answering.len() <= ready.gateways.len() {
+            return Vec::new();
+        }
+        let answering_zones: BTreeSet<_> = answering.iter().map(|it| ready.zones.get(it)).collect();
+        self.0
+            .difference(answering)
+            .filter(|name| answering_zones.contains(&ready.zones.get(*name)))
+            .cloned()
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    const SIX: &str = "a1 a2 b1 b2 c1 c2";
+
+    fn names(gateways: &str) -> BTreeSet<String> {
+        gateways.split_whitespace().map(str::to_owned).collect()
+    }
+
+    /// The name of each gateway begins with its zone. A name that begins with a digit has none.
+    fn ready(gateways: &str) -> ReadyPods {
+        let mut ready = ReadyPods::default();
+        for name in names(gateways) {
+            if name.starts_with(char::is_alphabetic) {
+                ready.zones.insert(name.clone(), name[..1].to_owned());
+            }
+            ready.gateways.insert(name, Ipv4Addr::LOCALHOST.into());
+        }
+        ready
+    }
+
+    #[test]
+    fn a_silent_gateway_is_lost_if_most_answer_and_one_of_its_zone() {
+        for (gateways, answering, expected) in [
+            (SIX, SIX, ""),
+            (SIX, "a2 b1 b2 c1 c2", "a1"),
+            (SIX, "a2 b2 c1 c2", "a1 b1"),
+            (SIX, "b1 b2 c1 c2", ""),
+            (SIX, "a1 b1 c1", ""),
+            (SIX, "", ""),
+            ("a1 b1 c1", "b1 c1", ""),
+            ("1 2 3", "2 3", "1"),
+            ("1 2", "2", ""),
+        ] {
+            let mut watched = WatchedGateways(names(gateways));
+            let lost = watched.lost(&ready(gateways), &names(answering));
+            assert_eq!(lost.join(" "), expected, "{answering} of {gateways}");
+        }
+    }
+
+    #[test]
+    fn a_gateway_that_has_never_answered_stays() {
+        let mut watched = WatchedGateways::default();
+        let others = names("a2 b1 b2 c1 c2");
+        assert!(watched.lost(&ready(SIX), &others).is_empty());
+        assert!(watched.lost(&ready(SIX), &names(SIX)).is_empty());
+        assert_eq!(watched.lost(&ready(SIX), &others), ["a1"]);
+        let replaced = ready("a3 a2 b1 b2 c1 c2");
+        assert!(watched.lost(&replaced, &others).is_empty());
+    }
+}

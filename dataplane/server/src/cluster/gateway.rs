@@ -255,7 +255,8 @@ fn watch_reach(
     let Some(admin) = options.listeners.admin_listen.address() else {
         return reach;
     };
-    tasks.spawn("shard pod probes", Arc::clone(&reach).probe(pods));
+    let probing = Arc::clone(&reach).probe(pods, gateways::own_name(), admin.port());
+    tasks.spawn("shard pod probes", probing);
     let deciding = Arc::clone(&reach).decide(gateways::own_name(), admin.port(), clients.clone());
     tasks.spawn("readiness", deciding);
     reach
@@ -436,7 +437,7 @@ fn admin(
                 Err("stopping".to_owned())
             } else if reach.has_left() {
                 Err(
-                    "most shard pods are unreachable from this gateway: check its network"
+                    "most shard pods are unreachable from this gateway, or it loses packets: check its network"
                         .to_owned(),
                 )
             } else if catalog.is_synced() {

@@ -10,6 +10,16 @@ use tokio::time::Instant;
 /// Time for the other gateways to notice the same fault, fail their readiness probes, and vanish from the endpoints.
 const FIRST_GATEWAY_WAIT: Duration = Duration::from_secs(20);
 
+/// The handshakes with each other gateway in a test for packet loss.
+pub(super) const HANDSHAKES: usize = 16;
+
+/// Whether most paths to other gateways lose some of their handshakes. A path that loses all is blocked, or its gateway is down.
+pub(super) fn is_own_link_lossy(lost_by_gateway: &[usize]) -> bool {
+    let open = lost_by_gateway.iter().filter(|lost| **lost < HANDSHAKES);
+    let lossy = open.clone().filter(|lost| **lost > 1);
+    2 * lossy.count() > open.count()
+}
+
 /// What a gateway says about its paths to the shard pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Answer {
@@ -58,6 +68,17 @@ mod tests {
     fn other(name: &str, answer: Answer) -> OtherGateway {
         let name = name.to_owned();
         OtherGateway { name, answer }
+    }
+
+    #[test]
+    fn a_gateway_blames_its_own_link_if_most_paths_lose_some_packets() {
+        assert!(is_own_link_lossy(&[8, 7]));
+        assert!(is_own_link_lossy(&[0, 8, 7, 9, 2]));
+        assert!(is_own_link_lossy(&[HANDSHAKES, 8]));
+        assert!(!is_own_link_lossy(&[0, 8]), "another gateway is lossy");
+        assert!(!is_own_link_lossy(&[1, 1]));
+        assert!(!is_own_link_lossy(&[HANDSHAKES, HANDSHAKES]), "a firewall");
+        assert!(!is_own_link_lossy(&[]));
     }
 
     #[test]

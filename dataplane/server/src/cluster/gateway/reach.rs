@@ -3,15 +3,16 @@
 //! Only pods that Kubernetes lists as ready count, so a pool that is down or not yet created cuts no gateway off. Without the
 //! Kubernetes API, the last list holds.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use anabranch_catalog_kube::ReadyPods;
 use anabranch_domain::PodName;
-use anabranch_net::Connections;
+use anabranch_net::{Connections, is_handshake_lost};
 use anabranch_process::{Admin, AdminPages};
 use anabranch_shard_api::ShardPods;
 use futures_util::StreamExt as _;
@@ -23,7 +24,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::plan::{Answer, Departure, OtherGateway};
+use super::plan::{Answer, Departure, HANDSHAKES, OtherGateway, is_own_link_lossy};
 
 /// The page of the admin port at which gateways ask each other.
 const PAGE: &str = "/reachz";
@@ -36,6 +37,8 @@ const ALL_PODS_TIMEOUT: Duration = Duration::from_secs(5);
 const CUT_OFF_AFTER: Duration = Duration::from_secs(9);
 /// Shorter than [`CUT_OFF_AFTER`], so that gateways with the same fault have said so before the first of them decides.
 const REPORTED_AFTER: Duration = Duration::from_secs(5);
+/// The other gateways that get handshakes in one test for packet loss.
+const LOSS_TEST_GATEWAYS_MAX: usize = 8;
 
 pub(super) struct Reach {
     ready: Mutex<ReadyPods>,
@@ -71,8 +74,14 @@ impl Reach {
         self.reached_at.lock().elapsed()
     }
 
-    /// Probes one pod after the other. If one is silent, probes all until half of them answer. Never returns.
-    pub(super) async fn probe(self: Arc<Self>, pods: Arc<ShardPods>) {
+    /// Probes one pod after the other. If one is late, probes all until half of them answer over a link that loses no packets.
+    /// Never returns.
+    pub(super) async fn probe(
+        self: Arc<Self>,
+        pods: Arc<ShardPods>,
+        own_name: String,
+        admin_port: u16,
+    ) {
         for turn in 0_usize.. {
             let ready = self.ready_shard_pods();
             if let Some(index) = turn.checked_rem(ready.len())
@@ -80,7 +89,9 @@ impl Reach {
                     .await
                     .is_err()
             {
-                while !self.reaches_half(&pods).await {}
+                while !self.reaches_half(&pods).await
+                    || self.loses_packets(&own_name, admin_port).await
+                {}
             }
             *self.reached_at.lock() = Instant::now();
             sleep(PROBE_INTERVAL).await;
@@ -101,6 +112,26 @@ impl Reach {
         timeout(ALL_PODS_TIMEOUT, half).await.is_ok()
     }
 
+    /// A late answer may be due to distance or load, so this counts lost handshakes with other gateways instead.
+    async fn loses_packets(&self, own_name: &str, admin_port: u16) -> bool {
+        let others = self.other_gateways(own_name).into_values();
+        let tests = others
+            .take(LOSS_TEST_GATEWAYS_MAX)
+            .map(|address| async move {
+                let gateway = SocketAddr::new(address, admin_port);
+                let handshakes =
+                    join_all((0..HANDSHAKES).map(|_| is_handshake_lost(gateway))).await;
+                handshakes.into_iter().filter(|is_lost| *is_lost).count()
+            });
+        is_own_link_lossy(&join_all(tests).await)
+    }
+
+    fn other_gateways(&self, own_name: &str) -> BTreeMap<String, IpAddr> {
+        let mut gateways = self.ready.lock().gateways.clone();
+        gateways.remove(own_name);
+        gateways
+    }
+
     /// Keeps [`Self::has_left`] current. All gateways have the same `admin_port`. Never returns.
     pub(super) async fn decide(
         self: Arc<Self>,
@@ -119,7 +150,9 @@ impl Reach {
                 departure.decide(&own_name, &others, Instant::now())
             };
             match (self.has_left.swap(leaves, Relaxed), leaves) {
-                (false, true) => warn!("most shard pods are unreachable, leaving the Service"),
+                (false, true) => warn!(
+                    "most shard pods are unreachable or packets are lost, leaving the Service"
+                ),
                 // A Service moves no established connection, so its client would keep failing here.
                 (true, true) => clients.close_open(),
                 (true, false) => info!("returning to the Service"),
@@ -129,8 +162,7 @@ impl Reach {
     }
 
     async fn ask_others(&self, own_name: &str, admin_port: u16) -> Vec<OtherGateway> {
-        let mut gateways = self.ready.lock().gateways.clone();
-        gateways.remove(own_name);
+        let gateways = self.other_gateways(own_name);
         let questions = gateways.into_iter().map(|(name, address)| async move {
             let question = ask(SocketAddr::new(address, admin_port));
             let answer = match timeout(ANSWER_TIMEOUT, question).await {
@@ -194,7 +226,7 @@ mod tests {
     async fn only_pods_that_are_ready_can_cut_a_gateway_off() {
         let reach = Reach::new();
         let pods = ShardPods::relaying(Arc::new(Tcp), PodAddresses::Listed(Vec::new()));
-        tokio::spawn(Arc::clone(&reach).probe(pods));
+        tokio::spawn(Arc::clone(&reach).probe(pods, "gateway".to_owned(), 0));
         let mut one = ReadyPods::default();
         one.shard_pods.insert("pool-0".parse().unwrap());
         for ready in [ReadyPods::default(), one, ReadyPods::default()] {

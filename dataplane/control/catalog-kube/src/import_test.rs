@@ -156,6 +156,7 @@ async fn restored_queues_keep_the_time_of_their_creation() {
             name,
             uid: QueueUid::from_bits(1),
             scope: QueueScope::from_bits(1),
+            continues_earlier: false,
             created,
             start: QueueStart::Latest,
             attributes: QueueAttributes {

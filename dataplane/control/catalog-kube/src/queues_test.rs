@@ -161,3 +161,26 @@ async fn the_oldest_object_gets_the_name_and_an_invalid_one_affects_nothing() {
     gateway.reader().shared.apply([status]);
     assert_eq!(gateway.snapshot().version, before.version);
 }
+
+#[tokio::test]
+async fn a_queue_continues_an_earlier_one_if_a_tool_manages_it_or_it_starts_at_latest() {
+    let server = Server::default();
+    let from_start = json!({ "stream": "clicks", "startingPosition": { "type": "TrimHorizon" } });
+    apply_queue(&server, "all", 0, &from_start);
+    apply_queue(&server, "latest", 0, &json!({ "stream": "clicks" }));
+    let gateway = gateway(&server).await;
+    let continuing = || {
+        let snapshot = gateway.snapshot();
+        let queues = snapshot.streams["clicks"].queues.values();
+        queues.map(|it| it.continues_earlier).collect::<Vec<_>>()
+    };
+    assert_eq!(continuing(), [false, true]);
+
+    let mut adopted = gateway.queues().queue_objects().remove(0).object;
+    let mark = ("meta.helm.sh/release-name".to_owned(), "shop".to_owned());
+    adopted.metadata.annotations = Some([mark].into());
+    adopted.metadata.resource_version = Some("1000".to_owned());
+    let adoption = Event::Queue(ObjectChange::Applied(Box::new(adopted)));
+    gateway.reader().shared.apply([adoption]);
+    assert_eq!(continuing(), [true, true]);
+}

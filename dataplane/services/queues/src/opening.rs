@@ -103,9 +103,37 @@ impl Queues {
             created: queue.created.max(stream.created).as_millis(),
             cursors: self.cursors_at(stream, start.from).await?,
         };
+        if queue.continues_earlier {
+            self.take_over_state(stream, queue, &open).await?;
+        }
         let response = self.command(stream, queue, Command::Open(open)).await?;
         info!(stream = %stream.name, queue = %queue.name, "queue opened");
         Ok(Timestamp::from_millis(response.began))
+    }
+
+    /// Makes the next `Open` continue the state that a deleted queue with this ID and stream has left, if there is one.
+    ///
+    /// The state machine continues a state only if the scope changes, as in a restore, and replicas of all releases must decide
+    /// alike. So this opens an intermediate incarnation in another scope. Both it and the queue then count as restored.
+    ///
+    /// The intermediate incarnation is a millisecond older than the queue. The state machine therefore refuses it if another
+    /// gateway has just opened the queue, which it would otherwise replace for good. After any refusal, the next `Open` decides.
+    async fn take_over_state(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+        open: &Open,
+    ) -> Result<(), QueueError> {
+        let intermediate = Identity {
+            scope: (!queue.scope.to_bits()).into(),
+            ..Identity::of(stream, queue)
+        };
+        let command = Command::Open(Open {
+            created: open.created.saturating_sub(1),
+            ..open.clone()
+        });
+        self.send_to(queue.id, intermediate, command).await?;
+        Ok(())
     }
 
     /// The cursors of a queue that begins at `from`.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_catalog::manifests::queue_of;
 use anabranch_crds::{DataStream, DesiredQueue, Time, labels};
-use anabranch_domain::catalog::Queue;
+use anabranch_domain::catalog::{Queue, QueueStart};
 use anabranch_domain::{QueueName, QueueScope, QueueUid, Timestamp};
 use kube::ResourceExt as _;
 use md5::{Digest as _, Md5};
@@ -15,6 +15,7 @@ use md5::{Digest as _, Md5};
 use crate::fields::{created, stream_name};
 use crate::object_name::object_name;
 use crate::objects::{Change, Members};
+use crate::owner::owner_of;
 
 /// Whether a `Queue` object owns its queue name and ID, is a duplicate or is invalid, assuming that its stream exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,6 +113,7 @@ impl QueueObjects {
 fn has_same_claim(before: &anabranch_crds::Queue, after: &anabranch_crds::Queue) -> bool {
     before.spec == after.spec
         && queue_created(before) == queue_created(after)
+        && owner_of(before) == owner_of(after)
         && before.metadata.uid == after.metadata.uid
         && before.metadata.deletion_timestamp == after.metadata.deletion_timestamp
 }
@@ -151,8 +153,13 @@ fn parse(object: &anabranch_crds::Queue) -> Result<Queue, String> {
         uid,
         QueueScope::from_bits(0),
         queue_created(object),
-    );
-    queue.ok_or_else(|| "invalid queue name".to_owned())
+    )
+    .ok_or_else(|| "invalid queue name".to_owned())?;
+    Ok(Queue {
+        // A tool prunes an object without anybody's decision, and `Latest` would skip the records that have waited.
+        continues_earlier: owner_of(object).is_some() || queue.start == QueueStart::Latest,
+        ..queue
+    })
 }
 
 /// The object of a restored queue is younger than the queue.

@@ -25,6 +25,7 @@ pub fn queue_of(
         name,
         uid,
         scope,
+        continues_earlier: false,
         created,
         start: match desired.start {
             DesiredStart::Latest => QueueStart::Latest,

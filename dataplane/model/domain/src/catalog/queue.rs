@@ -12,10 +12,14 @@ use crate::{QueueId, QueueName, Timestamp};
 pub struct Queue {
     pub name: QueueName,
     pub id: QueueId,
-    /// A queue with the ID and scope of an earlier one, but another UID, starts afresh.
+    /// A queue with the ID and scope of an earlier one, but another UID, starts afresh, unless `continues_earlier` is set.
     pub uid: QueueUid,
     /// A queue with the ID of an earlier one, but another scope, was restored: it continues with the earlier one's state.
     pub scope: QueueScope,
+    /// Whether the queue takes over the state that a deleted queue with its ID and stream has left. Only the catalog of
+    /// Kubernetes sets it, from the object, so it is never stored.
+    #[serde(skip)]
+    pub continues_earlier: bool,
     pub created: Timestamp,
     pub start: QueueStart,
     pub attributes: QueueAttributes,

@@ -4,6 +4,7 @@ mod dead_letters;
 mod expiry;
 mod model;
 mod monitoring;
+mod prunes;
 mod rewinds;
 mod unreadable;
 mod world;

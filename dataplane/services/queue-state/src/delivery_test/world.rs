@@ -222,6 +222,12 @@ impl World {
         self.queues.open(&stream, &queue).await.expect("opened");
     }
 
+    /// Removes the state, as `DeleteQueue` does.
+    pub(super) async fn remove_state(&self) {
+        let (stream, queue) = self.find(QUEUE);
+        self.queues.remove(&stream, &queue).await.expect("removed");
+    }
+
     /// Starts the monitor. The receiver has the number of open queues in its last report.
     pub(super) fn monitor(&self) -> watch::Receiver<usize> {
         let monitor = QueueMonitor {

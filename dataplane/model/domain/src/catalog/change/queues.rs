@@ -47,6 +47,7 @@ impl CreateQueue {
             id: self.id,
             uid: self.uid,
             scope: QueueScope::from_bits(0),
+            continues_earlier: false,
             created: now,
             start: self.start,
             attributes: self.attributes,

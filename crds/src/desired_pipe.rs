@@ -192,12 +192,21 @@ pub fn uid_scope(uid: &str) -> &str {
     uid.split_once('/').map_or("", |(scope, _)| scope)
 }
 
+/// Precedes the UID of a pipe that a deployment tool manages. Releases up to 0.5 take it for a part of the scope, so they keep the
+/// position when the mark appears or disappears.
+pub const MANAGED_MARK: &str = "managed:";
+
 impl DesiredPipe {
-    /// Whether the pipe that had `stored_uid` was deleted, so that this one must not continue at its position.
+    /// Whether the pipe that had `stored_uid` was deleted, so that this one must not continue at its position. A pipe that a
+    /// deployment tool manages always continues, because the tool may have pruned it.
     pub fn replaces(&self, stored_uid: Option<&str>) -> bool {
         let uids = self.uid.as_deref().zip(stored_uid);
         uids.is_some_and(|(own, stored)| {
-            own != stored && own.contains('/') && uid_scope(own) == uid_scope(stored)
+            let unmarked = stored.strip_prefix(MANAGED_MARK).unwrap_or(stored);
+            !own.starts_with(MANAGED_MARK)
+                && own != unmarked
+                && own.contains('/')
+                && uid_scope(own) == uid_scope(unmarked)
         })
     }
 
@@ -739,6 +748,18 @@ mod tests {
         assert!(!stored.iter().any(|uid| pipe.replaces(*uid)));
         let doubtful = stored.map(|uid| pipe.may_replace(uid));
         assert_eq!(doubtful, [false, true, false, true, false]);
+    }
+
+    #[test]
+    fn a_pipe_that_a_tool_manages_replaces_none() {
+        let spec = json!({ "stream": "s", "to": { "function": {} } });
+        let mut pipe = parse(&spec).expect("valid");
+        let stored = ["a/1", "a/2", "managed:a/1", "managed:a/2", "managed:b/1"];
+        pipe.uid = Some("managed:a/2".to_owned());
+        assert_eq!(stored.map(|uid| pipe.replaces(Some(uid))), [false; 5]);
+        pipe.uid = Some("a/2".to_owned());
+        let replaced = stored.map(|uid| pipe.replaces(Some(uid)));
+        assert_eq!(replaced, [true, false, true, false, false]);
     }
 
     #[test]

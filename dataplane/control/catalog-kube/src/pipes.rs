@@ -11,6 +11,7 @@ use anabranch_catalog::pipes::{
     Applied, ApplyOutcome, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver,
 };
 use anabranch_crds::condition::{ConditionUpdate, kstatus, record};
+use anabranch_crds::desired_pipe::MANAGED_MARK;
 use anabranch_crds::{DesiredPipe, Pipe, PipeStatus, Secrets, Time};
 use futures_util::future::BoxFuture;
 use k8s_openapi::ByteString;
@@ -305,6 +306,7 @@ fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
     match &guarded.0 {
         Ok(pipe) => {
             let uid = pipe.uid().map(|id| match scope {
+                Some(scope) if owner_of(pipe).is_some() => format!("{MANAGED_MARK}{scope}/{id}"),
                 Some(scope) => format!("{scope}/{id}"),
                 None => id,
             });

@@ -219,6 +219,7 @@ fn only_a_pipe_that_is_created_again_starts_again() {
         ("a/1", false, 1),
         ("a/2", false, 2),
         ("b/2", false, 1),
+        ("managed:a/2", false, 1),
         ("a/2", true, 1),
     ] {
         in_paused_time(1, async {

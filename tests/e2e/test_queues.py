@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import secrets
 import threading
 import time
@@ -13,6 +14,7 @@ from dataclasses import dataclass, field
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
+from e2e import test_pipes as pipes
 from e2e.installation import Installation, Load, install
 from e2e.test_replication import kill, until_voters
 from harness import kinesis as k
@@ -185,3 +187,50 @@ def test_no_record_is_lost_while_all_pods_are_restarted(own: Installation) -> No
     repeated = workers.deliveries.total() - len(workers.deliveries)
     print(f"{len(workers.deliveries)} records, {repeated} second deliveries")
     assert repeated <= 10 * WORKERS
+
+
+def sync(installation: Installation, kind: str, name: str, spec: dict) -> None:
+    metadata = {"name": name, "labels": {"kustomize.toolkit.fluxcd.io/name": "streams"}}
+    manifest = {"apiVersion": "anabranch.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
+    installation.kubectl("apply", "--filename=-", stdin=json.dumps(manifest))
+
+
+def test_a_pruned_queue_and_a_pruned_pipe_continue_where_they_were(own: Installation) -> None:
+    kinesis = own.kinesis()
+
+    def apply() -> list[str]:
+        own.apply("Queue", "latest", {"stream": "jobs"})
+        sync(own, "Queue", "synced", {"stream": "jobs", "startingPosition": {"type": "TrimHorizon"}})
+        sync(own, "Pipe", "copier", {"stream": "jobs", "to": {"stream": {"name": "copy"}}})
+        return [ready_arn(own, name) for name in ("latest", "synced")]
+
+    def work(arn: str, last: bytes) -> list[bytes]:
+        done: list[bytes] = []
+
+        def has_last() -> bool:
+            if received := receive(kinesis, arn):
+                done.extend(it["Data"] for it in acknowledge(kinesis, arn, received))
+            return last in done
+
+        own.until("the queue delivers", has_last)
+        return sorted(done)
+
+    for stream in ("jobs", "copy"):
+        own.stream(stream, 1)
+    arns = apply()
+    pipes.put(own, "jobs", "1")
+    assert [work(arn, b"1") for arn in arns] == [[b"1"]] * 2
+    own.until("the pipe delivers", lambda: pipes.records(own, "copy") == ["1"], 120)
+    pipes.put(own, "jobs", "2")
+
+    own.kubectl("delete", "queue/latest", "queue/synced", "pipe/copier")
+    own.until("the queues are gone", lambda: not kinesis.list_queues()["QueueSummaries"])
+    time.sleep(10)  # The workers remove the position of any other deleted pipe within seconds.
+    pipes.put(own, "jobs", "3")
+
+    assert apply() == arns
+    pipes.put(own, "jobs", "4")
+    assert [work(arn, b"4") for arn in arns] == [[b"2", b"3", b"4"]] * 2
+    own.until("the pipe continues", lambda: "4" in pipes.records(own, "copy"), 120)
+    copied = Counter(pipes.records(own, "copy"))
+    assert set(copied) == {"1", "2", "3", "4"} and copied["1"] == 1

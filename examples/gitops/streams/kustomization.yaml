@@ -3,7 +3,7 @@ kind: Kustomization
 namespace: streams
 resources: [orders.yaml, audit.yaml]
 patches:
-  # A deleted queue or pipe loses its position, and a revert does not bring it back. A reshard would run again.
+  # A pruned queue or pipe loses its position unless the revert comes within a day. A reshard would run again.
   - target: {group: anabranch.dev, kind: Queue|Pipe|Reshard}
     patch: |
       apiVersion: anabranch.dev/v1alpha1

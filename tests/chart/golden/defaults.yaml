@@ -1401,12 +1401,13 @@ spec:
       message: the deletionPolicy is Delete, so all records of the stream are deleted
     - expression: variables.deleted != 'Queue'
       messageExpression: >-
-        'the queue loses its position and its dead letters (visible: ' + string(variables.old.?status.?visible.orValue('unknown'))
+        'the queue loses its position and its dead letters after a day (visible: ' + string(variables.old.?status.?visible.orValue('unknown'))
         + ', dead: ' + string(variables.old.?status.?dead.orValue('unknown'))
-        + '). The records stay in the stream, but a new queue skips them unless it has an earlier startingPosition than Latest'
+        + '). Until then, it continues if a deployment tool brings it back, or if it comes back with the startingPosition Latest'
     - expression: variables.deleted != 'Pipe'
       messageExpression: >-
-        'the pipe loses its position (lag: ' + string(variables.old.?status.?lag.orValue('unknown')) + '). The records stay in the stream'
+        'the pipe loses its position (lag: ' + string(variables.old.?status.?lag.orValue('unknown'))
+        + '), unless a deployment tool manages it and brings it back within a day. The records stay in the stream'
 ---
 # Source: anabranch/templates/shard/admission-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use anabranch_catalog_kube::LEASE_NAME;
 use anabranch_client::Credentials;
 use anabranch_client::command::{Failure, Outcome};
 use anyhow::{Context as _, anyhow, ensure};
@@ -193,7 +194,9 @@ impl Kubectl {
             self.forward("service", &service, &port["port"])?
         };
 
-        let endpoint = forward.endpoint(deadline)?;
+        let endpoint = forward
+            .endpoint(deadline)
+            .map_err(|error| with_missing_operator(error, self.operator_lease(deadline)))?;
         let mut credentials = None;
         if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
             && let Some(secret) = self.first("secret", CREDENTIALS, deadline)?
@@ -243,6 +246,19 @@ impl Kubectl {
                 .wait(deadline)?
                 .with_context(|| timed_out(arguments))?,
         })
+    }
+
+    /// Lists the operator's Lease, which is no output if it does not exist.
+    fn operator_lease(&self, deadline: Instant) -> anyhow::Result<Printed> {
+        let arguments = [
+            "get",
+            "lease",
+            LEASE_NAME,
+            "--ignore-not-found",
+            "--output",
+            "name",
+        ];
+        self.read(&arguments, String::new(), deadline)
     }
 
     /// The first object with these labels.
@@ -314,6 +330,18 @@ impl Drop for Process {
     }
 }
 
+/// Adds the likely cause to the `error` of a port forward if the namespace has no `lease`. By default, no gateway starts before an
+/// operator has issued its certificate.
+fn with_missing_operator(error: anyhow::Error, lease: anyhow::Result<Printed>) -> anyhow::Error {
+    if !lease.is_ok_and(|listed| listed.status.success() && listed.output.is_empty()) {
+        return error;
+    }
+    anyhow!(
+        "{error}, and the Lease {LEASE_NAME} is missing, so no operator manages this namespace. Check the pods of the operator. \
+         With operator.enabled=false, the operator in operator.elsewhere.namespace needs operator.watch=AllNamespaces"
+    )
+}
+
 fn timed_out(arguments: &[&str]) -> String {
     format!("`kubectl {}` has not ended in time", arguments.join(" "))
 }
@@ -360,6 +388,20 @@ mod tests {
         // The input is larger than the buffer of a pipe.
         process.feed("x".repeat(1 << 21)).expect("an input");
         assert_eq!(process.wait(Instant::now()).expect("a child"), None);
+    }
+
+    #[test]
+    fn a_failed_port_forward_names_the_operator_only_if_its_lease_is_missing() {
+        let message = |lease| with_missing_operator(anyhow!("no port"), lease).to_string();
+        let listed = |output: &str| Printed {
+            status: ExitStatus::default(),
+            output: output.into(),
+        };
+        let unmanaged = message(Ok(listed("")));
+        assert!(unmanaged.starts_with("no port, and the Lease anabranch-operator is missing"));
+        assert!(unmanaged.ends_with("operator.watch=AllNamespaces"));
+        assert_eq!(message(Ok(listed("lease/anabranch-operator"))), "no port");
+        assert_eq!(message(Err(anyhow!("no answer"))), "no port");
     }
 
     #[test]

@@ -129,7 +129,8 @@ pub(crate) fn operator_down() -> Problem {
         level: Level::Warning,
         text: "No operator is seen to run, so the conditions in Kubernetes are outdated.".to_owned(),
         advice: "Puts and gets continue, and this status is current. Streams are not created or scaled, and lost replicas are not \
-            replaced. Check the pods of the operator, and the Kubernetes API."
+            replaced. Check the pods of the operator, and the Kubernetes API. With operator.enabled=false, the operator in \
+            operator.elsewhere.namespace needs operator.watch=AllNamespaces."
             .to_owned(),
         screen: Screen::Stream,
         name: None,
@@ -293,6 +294,13 @@ pub(crate) mod tests {
             let levels: Vec<_> = problems.iter().map(|it| it.level).collect();
             assert_eq!(levels, [level, Level::Warning, Level::Warning]);
         }
+    }
+
+    #[test]
+    fn the_advice_for_a_missing_operator_covers_a_namespace_without_its_own() {
+        let advice = operator_down().advice;
+        assert!(advice.contains("operator.enabled=false"));
+        assert!(advice.contains("operator.watch=AllNamespaces"));
     }
 
     #[test]

@@ -9,12 +9,14 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
+import re
 import secrets
 import subprocess
 import sys
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
+from typing import NamedTuple
 
 from cluster import network, processes
 from cluster.state import Node, State
@@ -28,6 +30,11 @@ PASSING_BYTES_MAX = 1400
 DROP = "counter name dropped drop"
 DELAY_LINE = "delay-line"
 DELAYED_ROUTES = "100"
+
+
+class Socket(NamedTuple):
+    address: str
+    port: int
 
 
 def pods_in(state: State, zone: str) -> Ends:
@@ -104,6 +111,32 @@ def bytes_between_zones(state: State) -> Iterator[Callable[[], int]]:
             _run(state, node, "nft", "\n".join(commands))
             undo.callback(_run, state, node, "nft", f"delete table ip {table}")
         yield lambda: sum(_counter(state, node, table, "sent")["bytes"] for node in state.nodes)
+
+
+@contextlib.contextmanager
+def clients_of(state: State, target: Node) -> Iterator[Callable[[], frozenset[Socket]]]:
+    """Yields a function that returns the TCP sockets that have sent packets through other nodes to the pods of `target` so far.
+
+    The hook comes after a Service has chosen its pod, and before the node replaces the address of the client.
+    """
+    table = f"clients_{secrets.token_hex(4)}"
+    others = [node for node in state.nodes if node != target]
+    commands = [
+        f"add table ip {table}",
+        f"add set ip {table} senders {{ type ipv4_addr . inet_service; flags dynamic; }}",
+        f"add chain ip {table} packets {{ type filter hook postrouting priority filter; }}",
+        f"add rule ip {table} packets ip daddr {state.addresses.pods_of(target.index)} add @senders {{ ip saddr . tcp sport }}",
+    ]
+
+    def sockets() -> frozenset[Socket]:
+        listed = "".join(_run(state, node, "nft", "list", "set", "ip", table, "senders") for node in others)
+        return frozenset(Socket(address, int(port)) for address, port in re.findall(r"([\d.]+) \. (\d+)", listed))
+
+    with contextlib.ExitStack() as undo:
+        for node in others:
+            _run(state, node, "nft", "\n".join(commands))
+            undo.callback(_run, state, node, "nft", f"delete table ip {table}")
+        yield sockets
 
 
 @contextlib.contextmanager

@@ -141,6 +141,16 @@ def test_only_established_connections_to_the_api_server_die(state: State, pods: 
             old.client.recv(1)
 
 
+def test_only_the_clients_of_a_node_are_noted(state: State, pods: list[Host]) -> None:
+    a, b, c = pods
+    old = Connection(a, b)
+    with links.clients_of(state, state.nodes[1]) as sockets:
+        new = Connection(c, b)
+        for connection in (old, new, Connection(a, c)):
+            connection.send()
+        assert sockets() == {old.client.getsockname(), new.client.getsockname()}
+
+
 def test_a_fault_that_hits_nothing_fails_the_test(state: State, pods: list[Host]) -> None:
     with pytest.raises(AssertionError, match="no packet"), links.cut(state, [pods[0].address], [pods[1].address]):
         pass

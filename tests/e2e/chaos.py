@@ -4,6 +4,7 @@
 three nodes; producers and readers note when each call began and ended; `harness/history.py` judges. With many shards, the
 producers put batches, so that all shards are busy during each fault. With few, a KCL application reads too, and its lease
 table is on the same three pods. Each node is a zone, so a gateway reads from the replica on its node, which is mostly a follower.
+The report has the puts that were connected to a lost node apart from the others: `put_log.py` says why.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from e2e.chaos_partial import PartialFaults
 from e2e.gateway_load import create_table
 from e2e.installation import Installation, process_of
 from e2e.node_loss import node_of, node_to_lose, operators_node, shard_names
+from e2e.put_log import PutLog, PutTimer, slowest_seconds, summary
 from e2e.reader import LARGE_RECORD_BYTES, Reader
 from e2e.three_pods import ThreePods, three_pods
 from harness.cluster import Cluster
@@ -79,8 +81,8 @@ class Clients:
         self._stream = stream.name
         self.history = History()
         self.failures: list[str] = []
-        #: Of successful and failed puts.
-        self.slowest_seconds = 0.0
+        #: Successful and failed puts.
+        self.log = PutLog()
         #: The name of the latest fault.
         self.fault = "none"
         self._no_more_puts = threading.Event()
@@ -114,6 +116,7 @@ class Clients:
         self.failures.append(f"{time.strftime('%H:%M:%S', time.gmtime())} {call}, after the fault '{self.fault}': {error}")
 
     def _produce(self, kinesis, producer: int) -> None:
+        timer = PutTimer(self.log, str(producer), kinesis)
         count = 0
         while not self._no_more_puts.is_set():
             data = f"{producer}:{count}"
@@ -121,27 +124,26 @@ class Clients:
             count += 1
             began = time.monotonic()
             try:
-                answer = kinesis.put_record(StreamName=self._stream, PartitionKey=key_of(data), Data=padded)
+                with timer.put():
+                    answer = kinesis.put_record(StreamName=self._stream, PartitionKey=key_of(data), Data=padded)
             except Exception as error:  # noqa: BLE001  an SDK that gave up: the story is about it
                 self._note_failure("put", error)
                 continue
-            finally:
-                ended = time.monotonic()
-                self.slowest_seconds = max(self.slowest_seconds, ended - began)
+            ended = time.monotonic()
             self.history.put(Put(answer["ShardId"], int(answer["SequenceNumber"]), data, began, ended))
             time.sleep(0.02)
 
     def _produce_batches(self, kinesis, producer: int) -> None:
+        timer = PutTimer(self.log, str(producer), kinesis)
         count = 0
         while not self._no_more_puts.wait(BATCH_PAUSE_SECONDS):
             batch = [f"{producer}:{number}" for number in range(count, count + BATCH_RECORDS)]
             count += BATCH_RECORDS
-            began = time.monotonic()
             try:
-                self._put_batch(kinesis, batch)
+                with timer.put():
+                    self._put_batch(kinesis, batch)
             except Exception as error:  # noqa: BLE001
                 self._note_failure("put", error)
-            self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
 
     def _put_batch(self, kinesis, batch: list[str]) -> None:
         for attempt in range(BATCH_ATTEMPTS):
@@ -180,8 +182,9 @@ class Clients:
 
 
 class Faults:
-    def __init__(self, site: ThreePods, stream: Stream, chance: random.Random) -> None:
+    def __init__(self, site: ThreePods, stream: Stream, chance: random.Random, log: PutLog) -> None:
         self.site = site
+        self.log = log
         self.stream = stream
         self.installation = site.installation
         self.chance = chance
@@ -222,6 +225,9 @@ class Faults:
         self.installation.until("three copies of everything are there again", whole, 180)
         time.sleep(PAUSE_SECONDS)
 
+    def _outage(self, node: str) -> contextlib.AbstractContextManager[None]:
+        return self.log.outage(self.installation.cluster.state, node)
+
     def _pod(self) -> str:
         return self.chance.choice(self.site.pods)
 
@@ -242,9 +248,10 @@ class Faults:
 
     def partition(self) -> None:
         node = self.installation.get("pod", self._pod())["spec"]["nodeName"]
-        self.installation.cluster.partition(node)
-        time.sleep(4)
-        self.installation.cluster.heal(node)
+        with self._outage(node):
+            self.installation.cluster.partition(node)
+            time.sleep(4)
+            self.installation.cluster.heal(node)
 
     def lose_disk(self) -> None:
         # The first pod keeps the disk that can hang.
@@ -268,7 +275,7 @@ class Faults:
         self.installation.until_rolled_out(self.site.pool)
 
     def lose_operators_node_in_reshard(self) -> None:
-        with node_to_lose(self.installation, operators_node(self.installation)) as node:
+        with node_to_lose(self.installation, operators_node(self.installation)) as node, self._outage(node):
             before = shard_names(self.installation, self.stream.name)
             shards = self._scale()
             self.installation.until("the reshard has begun", lambda: shard_names(self.installation, self.stream.name) - before)
@@ -279,7 +286,7 @@ class Faults:
 
     def reshard_without_a_node(self) -> None:
         nodes = {node_of(self.installation, pod) for pod in self.site.pods} - {operators_node(self.installation)}
-        with node_to_lose(self.installation, self.chance.choice(sorted(nodes))) as node:
+        with node_to_lose(self.installation, self.chance.choice(sorted(nodes))) as node, self._outage(node):
             self.installation.cluster.kill_node(node)
             self._until_shards(self._scale())
 
@@ -334,19 +341,22 @@ def run(site: ThreePods, stream: Stream, rounds: int, seed: int) -> dict:
 def _run_rounds(site: ThreePods, stream: Stream, rounds: int, seed: int, consumer: Consumer | None) -> dict:
     installation = site.installation
     chance = random.Random(seed)
-    faults = Faults(site, stream, chance)
+    clients = Clients(installation, stream)
+    faults = Faults(site, stream, chance, clients.log)
     partial = PartialFaults(site, stream.name, chance)
     done: collections.Counter[str] = collections.Counter()
     slowest: dict[str, float] = {}
+    slowest_connected: dict[str, float] = {}
     have_followers_served = False
     nodes_lost = installation.cluster.nodes_lost()
-    with Clients(installation, stream) as clients, ReadyWatch(lambda: installation.condition(stream.name, "Ready")) as watch:
+    with clients, ReadyWatch(lambda: installation.condition(stream.name, "Ready")) as watch:
         faults.until_whole()
         for _ in range(rounds):
             names = [*faults.all(), *partial.all()]
             chance.shuffle(names)
             for name in names:
-                clients.slowest_seconds, clients.fault = 0, name
+                clients.fault = name
+                began = time.monotonic()
                 if name in faults.all():
                     faults.all()[name]()
                 else:
@@ -358,14 +368,23 @@ def _run_rounds(site: ThreePods, stream: Stream, rounds: int, seed: int, consume
                 with contextlib.suppress(OSError):
                     have_followers_served = have_followers_served or site.follower_read_bytes() > 0
                 done[name] += 1
-                slowest[name] = max(slowest.get(name, 0), clients.slowest_seconds)
-                print(f"chaos: {name}; slowest put {clients.slowest_seconds:.2f} s", file=sys.stderr, flush=True)
+                others = clients.log.others(began)
+                slowest[name] = max(slowest.get(name, 0), slowest_seconds(others))
+                line = f"chaos: {name}; {summary(others)}"
+                if connected := clients.log.connected_to_lost_node(began):
+                    slowest_connected[name] = max(slowest_connected.get(name, 0), slowest_seconds(connected))
+                    line += f"; connected to the lost node: {summary(connected)}"
+                print(line, file=sys.stderr, flush=True)
     history = clients.history
     of_kcl = kcl_contradictions(consumer, history) if consumer else []
     return {
         "seed": seed,
         "faults": dict(done),
         "slowestPutSeconds": {name: round(seconds, 2) for name, seconds in slowest.items()},
+        "connectedToLostNode": {
+            "puts": len(clients.log.connected_to_lost_node(since=0)),
+            "slowestPutSeconds": {name: round(seconds, 2) for name, seconds in slowest_connected.items()},
+        },
         "puts": len(history.puts),
         "shardsWithPuts": len({put.shard for put in history.puts}),
         "reads": len(history.reads),

@@ -50,6 +50,12 @@ def large_packets_dropped(state: State, senders: Ends, receivers: Ends) -> Abstr
     return _filtered(state, f"{_packets(senders, receivers)} meta length > {PASSING_BYTES_MAX} {DROP}")
 
 
+def packets_lost(state: State, one: Ends, other: Ends, percent: int) -> AbstractContextManager[None]:
+    """Random packets vanish in both directions. A packet passes two nodes, and only the one that receives it draws a number."""
+    sometimes = f'iifname "eth0" numgen random mod 100 < {percent} {DROP}'
+    return _filtered(state, f"{_packets(one, other)} {sometimes}", f"{_packets(other, one)} {sometimes}")
+
+
 def connections_blocked(state: State, clients: Ends, servers: Ends) -> AbstractContextManager[None]:
     """A wrong firewall rule: it hits the old and new connections that `clients` open, but none that `servers` open."""
     return _filtered(state, f"ct original ip saddr {_set(clients)} ct original ip daddr {_set(servers)} {DROP}")

@@ -32,13 +32,13 @@ class Host:
     namespace: str
     address: str
 
-    def socket(self) -> socket.socket:
+    def socket(self, kind: int = socket.SOCK_STREAM) -> socket.socket:
         """A socket stays in the network namespace of the thread that has created it."""
 
         def create() -> socket.socket:
             with Path("/run/netns", self.namespace).open() as namespace:
                 assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
-            return socket.socket()
+            return socket.socket(type=kind)
 
         with ThreadPoolExecutor(1) as thread:
             return thread.submit(create).result()
@@ -112,6 +112,29 @@ def test_only_large_packets_of_one_direction_vanish(state: State, pods: list[Hos
         with pytest.raises(TimeoutError):
             connection.send(LARGE, SILENCE_SECONDS)
     Connection(a, b).send(LARGE)
+
+
+def arrivals(sender: Host, receiver: Host, datagrams: int) -> int:
+    with sender.socket(socket.SOCK_DGRAM) as sending, receiver.socket(socket.SOCK_DGRAM) as receiving:
+        receiving.bind((receiver.address, 0))
+        receiving.settimeout(SILENCE_SECONDS)
+        for _ in range(datagrams):
+            sending.sendto(b"x", receiving.getsockname())
+        count = 0
+        with contextlib.suppress(TimeoutError):
+            while receiving.recv(1):
+                count += 1
+        return count
+
+
+def test_a_share_of_the_packets_vanishes_in_each_direction(state: State, pods: list[Host]) -> None:
+    a, b, c = pods
+    with links.packets_lost(state, [a.address], [b.address], 30):
+        assert arrivals(a, c, 100) == 100
+        for sender, receiver in ((a, b), (b, a)):
+            # A hundred datagrams fit into the buffer of a socket. The bounds are five standard deviations from 350.
+            assert 298 < sum(arrivals(sender, receiver, 100) for _ in range(5)) < 402
+    assert arrivals(a, b, 100) == 100
 
 
 def test_connections_work_in_one_direction(state: State, pods: list[Host]) -> None:

@@ -43,6 +43,7 @@ class Story:
         self._findings: list[str] = []
         self._expectations: list[threading.Thread] = []
         self._serving = {gateway.name for gateway in self.gateways}
+        self._replaceable: set[str] = set()
         self._phase = "before the fault"
         self._phase_began = time.monotonic()
 
@@ -64,7 +65,7 @@ class Story:
             self._expect_health()
             self.wait()
             self._load.stop(Work.PUT)
-            self.expect("each gateway has returned every record", self._load.has_read_everything)
+            self.expect("each gateway has returned every record", lambda: self._load.has_read_everything(self._remaining()))
             self.expect("the queue has delivered every record", self._load.has_delivered_everything)
             self.wait()
         self._judge_calls()
@@ -82,9 +83,10 @@ class Story:
             self._begin("during the fault")
             yield
             self.wait()
-            self._expect_work(self._serving)
+            self._expect_work(lambda: self._serving)
             self.expect("the stream is Ready", lambda: self.installation.condition(self.stream, "Ready")["status"] == "True")
-            self.expect("the gateways with a path are in the Service", lambda: self._serving <= ready_gateways(self.site))
+            ready = self.installation.ready_gateways
+            self.expect("the gateways with a path are in the Service", lambda: self._serving <= ready(), self._gateway_states)
             self.wait()
             time.sleep(max(0, self._phase_began + FAULT_SECONDS_MIN - time.monotonic()))
 
@@ -122,10 +124,29 @@ class Story:
     def expect_departure(self, leaving: str) -> None:
         """Calls through this gateway may fail."""
         self._serving.remove(leaving)
-        self.expect(f"{leaving} has left the Service", lambda: leaving not in ready_gateways(self.site))
+        self.expect(f"{leaving} has left the Service", lambda: leaving not in self.installation.ready_gateways())
         for gateway in self.gateways:
             status = functools.partial(self._status, gateway)
             self._expect_text(f"{gateway.name} names the gateway that has left", status, f"gateway {leaving} is not ready")
+
+    def expect_departure_or_replacement(self, leaving: str, seconds: float) -> None:
+        """Only this gateway leaves the Service. Calls through it may fail, and the operator may delete its pod."""
+        self._serving.remove(leaving)
+        self._replaceable.add(leaving)
+
+        def is_out() -> bool:
+            ready = self.installation.ready_gateways()
+            assert self._serving <= ready, f"{sorted(self._serving - ready)} left the Service, and only {leaving} should"
+            return ready == self._serving
+
+        def leaves_alone() -> None:
+            self._until(f"{leaving} has left the Service", is_out, self._gateway_states, seconds)
+            for _ in range(STAYS_AWAY_SECONDS):
+                time.sleep(1)
+                is_out()
+            print(f"{self.stream}, {self._phase}: {self._gateway_states()}\n", end="")
+
+        self._meanwhile(leaves_alone)
 
     def expect_other_leaders(self, pod: str) -> None:
         def leaves_and_stays_away() -> None:
@@ -143,6 +164,14 @@ class Story:
         kinesis = self.installation.kinesis(url, attempts=1)
         return Gateway(name, url, kinesis, self.installation.client("dynamodb", url, attempts=1))
 
+    def _remaining(self) -> set[str]:
+        """The gateways of the load, without those that were allowed to be replaced and are gone."""
+        return {gateway.name for gateway in self.gateways} - (self._replaceable - set(self.site.gateways()))
+
+    def _gateway_states(self) -> str:
+        nodes = {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in self.installation.gateways()}
+        return f"the gateways are {nodes}, and the Service has {sorted(self.installation.ready_gateways())}"
+
     def _begin(self, phase: str) -> None:
         self._phase = phase
         self._phase_began = time.monotonic()
@@ -157,31 +186,36 @@ class Story:
         self._expectations.append(threading.Thread(target=run))
         self._expectations[-1].start()
 
-    def _until(self, what: str, question: Callable[[], object], details: Callable[[], object] | None) -> None:
+    def _until(
+        self, what: str, question: Callable[[], object], details: Callable[[], object] | None, seconds: float = PATIENCE_SECONDS
+    ) -> None:
         tolerated = (KubectlError, KeyError, OSError)
-        eventually(question, seconds=PATIENCE_SECONDS, what=f"'{what}'", pause=1, tolerated=tolerated, details=details)
+        eventually(question, seconds=seconds, what=f"'{what}'", pause=1, tolerated=tolerated, details=details)
         # One write keeps the lines of several threads apart.
         print(f"{self.stream}, {self._phase}, at {time.monotonic() - self._phase_began:.1f} s: {what}\n", end="")
 
     def _expect_text(self, what: str, read: Callable[[], str], pattern: str) -> None:
         self.expect(what, lambda: re.search(pattern, " ".join(read().split()), re.IGNORECASE), lambda: f"{pattern} in:\n{read()}")
 
-    def _expect_work(self, gateways: set[str]) -> None:
+    def _expect_work(self, gateways: Callable[[], set[str]]) -> None:
         since = time.monotonic()
 
         def missing() -> list[str]:
-            pairs = itertools.product(gateways, Work)
+            pairs = itertools.product(gateways(), Work)
             return [f"{work.value} through {name}" for name, work in pairs if not self._load.has_worked(name, work, since)]
 
         self.expect("puts, reads, leases and the queue work", lambda: not missing(), missing)
 
     def _expect_health(self) -> None:
-        names = {gateway.name for gateway in self.gateways}
+        def are_all_ready() -> bool:
+            ready = self.installation.ready_gateways()
+            return self._remaining() <= ready and len(ready) == len(self.gateways)
+
         degraded = functools.partial(self.installation.condition, self.stream, "Degraded")
-        self._expect_work(names)
+        self._expect_work(self._remaining)
         self.expect("each pod leads", lambda: self.leaders() == set(self.site.pods), self.leaders)
         self.expect("the stream is healthy", lambda: self.site.is_healthy(self.stream), degraded)
-        self.expect("all gateways are in the Service", lambda: ready_gateways(self.site) == names)
+        self.expect("all gateways are in the Service", are_all_ready, self._gateway_states)
 
     def _status(self, gateway: Gateway) -> str:
         _, access_key, secret_key = self.installation.access()
@@ -204,10 +238,3 @@ class Story:
                     self._findings.append(summary)
                 elif failed:
                     print(f"{self.stream}: {summary}")
-
-
-def ready_gateways(site: ThreePods) -> set[str]:
-    """Those to which the Service sends requests."""
-    slices = site.installation.get("endpointslices", "--selector", "kubernetes.io/service-name=anabranch")["items"]
-    endpoints = [endpoint for it in slices for endpoint in it["endpoints"] or []]
-    return {endpoint["targetRef"]["name"] for endpoint in endpoints if endpoint["conditions"]["ready"]}

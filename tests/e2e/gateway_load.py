@@ -89,9 +89,9 @@ class GatewayLoad:
     def has_worked(self, gateway: str, work: Work, since: float) -> bool:
         return any(call.gateway == gateway and call.work is work and call.began > since and not call.error for call in self.calls)
 
-    def has_read_everything(self) -> bool:
-        """Through each gateway."""
-        reads = [[read for read in self._history.reads if read.reader == reader] for reader in self._readers]
+    def has_read_everything(self, gateways: set[str]) -> bool:
+        """Through each of these gateways."""
+        reads = [[read for read in self._history.reads if read.reader == reader] for reader in gateways]
         return not any(lost(History(self._history.puts, of_reader)) for of_reader in reads)
 
     def has_delivered_everything(self) -> bool:

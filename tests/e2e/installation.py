@@ -155,11 +155,15 @@ class Installation:
     def pool_condition(self, pool: str, kind: str) -> dict:
         return _condition(self.get("shardpool", pool), kind)
 
-    def both_gateways_answer(self) -> bool:
-        """Whether two gateways are behind the Service, so that one of them may go."""
+    def ready_gateways(self) -> set[str]:
+        """Those to which the Service sends requests."""
         slices = self.get("endpointslices", "--selector", "kubernetes.io/service-name=anabranch")["items"]
         endpoints = [endpoint for it in slices for endpoint in it["endpoints"] or []]
-        ready = {endpoint["targetRef"]["name"] for endpoint in endpoints if endpoint["conditions"]["ready"]}
+        return {endpoint["targetRef"]["name"] for endpoint in endpoints if endpoint["conditions"]["ready"]}
+
+    def both_gateways_answer(self) -> bool:
+        """Whether two gateways are behind the Service, so that one of them may go."""
+        ready = self.ready_gateways()
         return ready == {pod["metadata"]["name"] for pod in self.gateways()} and len(ready) == 2
 
     def has_shards(self, stream: str, count: int) -> bool:

@@ -16,7 +16,7 @@ from botocore.exceptions import ClientError
 
 from cluster import links
 from cluster.state import State
-from e2e.fault_story import Story, ready_gateways
+from e2e.fault_story import Story
 from e2e.gateway_load import create_table
 from e2e.leaders import accepted_records
 from e2e.node_loss import node_of, operators_node
@@ -32,6 +32,8 @@ AFFINITY = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution"
 ROUND_TRIP_SECONDS = 0.32
 #: A single gateway that is cut off fails its readiness probes well within this time.
 DEPARTURE_SECONDS = 22
+LOSS_PERCENT = 30
+LOSSY_DEPARTURE_SECONDS = 45
 
 
 @pytest.fixture(scope="module")
@@ -91,6 +93,17 @@ def test_a_node_whose_large_packets_vanish_loses_its_leaders_and_its_clients(sit
             story.expect_departure(gateway_beside(site, pod))
             story.expect_other_leaders(pod)
             story.expect_cause(cut_off(pod))
+
+
+def test_the_gateway_of_a_node_that_loses_packets_leaves_the_service(site: ThreePods, state: State) -> None:
+    with Story(site, "lossy") as story:
+        # An operator on that node would see the other two gateways as the faulty ones.
+        pod = next(it for it in site.pods if node_of(site.installation, it) != operators_node(site.installation))
+        gateway = gateway_beside(site, pod)
+        networks = {node.name: state.addresses.pods_of(node.index) for node in state.nodes}
+        own = networks.pop(node_of(site.installation, pod))
+        with story.during(links.packets_lost(state, [own], networks.values(), LOSS_PERCENT)):
+            story.expect_departure_or_replacement(gateway, LOSSY_DEPARTURE_SECONDS)
 
 
 def test_a_leader_to_which_nothing_can_connect_gives_way(site: ThreePods, state: State) -> None:
@@ -182,8 +195,8 @@ def test_dead_connections_to_the_api_server_hide_no_revocation_and_no_new_addres
 
 def test_no_gateway_leaves_the_service_if_all_would(site: ThreePods, state: State) -> None:
     gateways = set(site.gateways())
-    site.installation.until("all gateways are ready", lambda: ready_gateways(site) == gateways)
+    site.installation.until("all gateways are ready", lambda: site.installation.ready_gateways() == gateways)
     with links.cut(state, site.addresses(*gateways), site.addresses(*site.pods)):
         for _ in range(DEPARTURE_SECONDS):
             time.sleep(1)
-            assert ready_gateways(site) == gateways
+            assert site.installation.ready_gateways() == gateways

@@ -45,6 +45,12 @@ def cut(state: State, one: Ends, other: Ends) -> AbstractContextManager[None]:
     return _filtered(state, f"{_packets(one, other)} {DROP}", f"{_packets(other, one)} {DROP}")
 
 
+def cut_except(state: State, one: Ends, other: Ends, *, clients: Ends, servers: Ends) -> AbstractContextManager[None]:
+    """As `cut`, but the connections that `clients` open to `servers` work."""
+    spared = f"ct original ip saddr {_set(clients)} ct original ip daddr {_set(servers)} accept"
+    return _filtered(state, spared, f"{_packets(one, other)} {DROP}", f"{_packets(other, one)} {DROP}")
+
+
 def large_packets_dropped(state: State, senders: Ends, receivers: Ends) -> AbstractContextManager[None]:
     """An MTU black hole: connections open and small messages pass, but a large one blocks its connection."""
     return _filtered(state, f"{_packets(senders, receivers)} meta length > {PASSING_BYTES_MAX} {DROP}")

@@ -103,6 +103,14 @@ def test_two_zones_that_are_cut_reach_the_third(state: State, pods: list[Host]) 
     Connection(a, b).send()
 
 
+def test_a_cut_spares_the_named_connections(state: State, pods: list[Host]) -> None:
+    a, b, _ = pods
+    with links.cut_except(state, [a.address], [b.address], clients=[a.address], servers=[b.address]):
+        Connection(a, b).send(LARGE)
+        with pytest.raises(TimeoutError):
+            Connection(b, a, SILENCE_SECONDS)
+
+
 def test_only_large_packets_of_one_direction_vanish(state: State, pods: list[Host]) -> None:
     a, b, _ = pods
     with links.large_packets_dropped(state, [a.address], [state.addresses.pods]):

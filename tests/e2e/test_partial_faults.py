@@ -133,7 +133,11 @@ def test_two_zones_without_a_link_work_through_the_third(site: ThreePods, state:
         # So the lease table and the queue each have a gateway that does not reach their leader.
         one, other, _ = dict.fromkeys([story.leader_of_tables(), story.leader_of_queue(), *site.pods])
         zones = site.installation.zones(site.pool)
-        with story.during(links.cut(state, links.pods_in(state, zones[one]), links.pods_in(state, zones[other]))):
+        sides = [links.pods_in(state, zones[pod]) for pod in (one, other)]
+        # An operator on one side would replace the gateway on the other, whose address the load uses.
+        operators = site.installation.get("pods", "--selector", "app.kubernetes.io/component=operator")["items"]
+        clients = [pod["status"]["podIP"] for pod in operators]
+        with story.during(links.cut_except(state, *sides, clients=clients, servers=site.addresses(*site.gateways()))):
             story.expect_cause(f"{broken_link(one, other)}|{broken_link(other, one)}")
 
 

@@ -8,9 +8,12 @@ how the host reaches ClusterIPs. A partition takes the node's port out of the br
 
 from __future__ import annotations
 
+import ctypes
 import json
+import os
 import subprocess
 import time
+from pathlib import Path
 
 from cluster.addresses import NUMBERS, Addresses
 from cluster.state import Node, State
@@ -131,6 +134,13 @@ def down(state: State) -> None:
 def inside(namespace: str, *command: object) -> list[str]:
     """Not `ip netns exec`: that remounts /sys and hides the cgroups from the kubelet."""
     return ["nsenter", f"--net=/run/netns/{namespace}", *(str(part) for part in command)]
+
+
+def move_thread(namespace: str) -> None:
+    """The sockets that the calling thread opens from now on are in this network namespace."""
+    with Path("/run/netns", namespace).open() as file:
+        if ctypes.CDLL(None, use_errno=True).setns(file.fileno(), 0) != 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), file.name)
 
 
 def switch_namespace(state: State) -> str:

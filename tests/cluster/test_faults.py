@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import socket
 import subprocess
 import time
@@ -36,8 +35,7 @@ class Host:
         """A socket stays in the network namespace of the thread that has created it."""
 
         def create() -> socket.socket:
-            with Path("/run/netns", self.namespace).open() as namespace:
-                assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+            network.move_thread(self.namespace)
             return socket.socket(type=kind)
 
         with ThreadPoolExecutor(1) as thread:

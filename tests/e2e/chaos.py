@@ -314,11 +314,11 @@ def installed(cluster: Cluster, stream: Stream) -> contextlib.AbstractContextMan
     return three_pods(cluster, f"chaos-{secrets.token_hex(2)}", "--set", room)
 
 
-def kcl_contradictions(consumer: Consumer, history: History) -> list[str]:
+def kcl_contradictions(consumer: Consumer, history: History, seconds: float = CATCH_UP_SECONDS) -> list[str]:
     """After a lost lease or checkpoint, the KCL repeats records. But it skips none, and first gets those of a key in order."""
     keys = {put.number: key_of(put.data) for put in history.puts}
     try:
-        eventually(lambda: keys.keys() <= set(consumer.numbers()), seconds=CATCH_UP_SECONDS, pause=2)
+        eventually(lambda: keys.keys() <= set(consumer.numbers()), seconds=seconds, pause=2)
     except AssertionError:
         return [f"the KCL lacks {len(keys.keys() - set(consumer.numbers()))} records: {consumer.log.read_text()[-3000:]}"]
     first_reads = [number for number in dict.fromkeys(consumer.numbers()) if number in keys]

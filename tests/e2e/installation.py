@@ -196,7 +196,7 @@ class Installation:
         scheme = "https" if self.ca else "http"
         return f"{scheme}://{address}", access_key, secret_key
 
-    def client(self, service: str, endpoint: str | None = None, attempts: int | None = None):
+    def client(self, service: str, endpoint: str | None = None, attempts: int | None = None, config: Config | None = None):
         """An unmodified SDK, with its default retries, at the Service's address unless told otherwise."""
         url, access_key, secret_key = self.access()
         retries = {"total_max_attempts": attempts} if attempts else None
@@ -207,7 +207,7 @@ class Installation:
             aws_access_key_id=access_key,
             aws_secret_access_key=secret_key,
             verify=str(self.ca) if self.ca else None,
-            config=Config(read_timeout=self.read_timeout_seconds, connect_timeout=2, retries=retries),
+            config=Config(read_timeout=self.read_timeout_seconds, connect_timeout=2, retries=retries).merge(config or Config()),
         )
 
     def until_the_operator_looked(self) -> None:

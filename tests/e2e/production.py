@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -18,8 +19,15 @@ VALUES = (
 )
 
 
-def install_production(cluster: Cluster, namespace: str, folder: Path, *values: str) -> Installation:
-    """Its clients use TLS, with a certificate that is kept in `folder`."""
+def install_production(
+    cluster: Cluster,
+    namespace: str,
+    folder: Path,
+    *values: str,
+    shard_pods: int = 3,
+    create_secrets: Callable[[Installation], object] | None = None,
+) -> Installation:
+    """Its clients use TLS, with a certificate that is kept in `folder`. `create_secrets` adds the Secrets that `values` name."""
     arguments = ("--values", str(CHART / "values-production.yaml"), "--set", ",".join((*VALUES, *values)))
     # This is the slow part, and Ctrl-C would not interrupt it in the thread below.
     load_image(cluster)
@@ -29,10 +37,12 @@ def install_production(cluster: Cluster, namespace: str, folder: Path, *values: 
         installing = threads.submit(install, cluster, namespace, *arguments)
         pending.until("the Service exists", lambda: installing.done() or pending.get("service", "anabranch"), 240)
         if not installing.done():
+            if create_secrets:
+                create_secrets(pending)
             create_certificate(pending, folder)
         installation = installing.result()
     installation.ca = folder / "tls.crt"
-    installation.until_pods("shared", 3)
+    installation.until_pods("shared", shard_pods)
     return installation
 
 

@@ -47,6 +47,8 @@ NO_OLD_RELEASE = "-m 'not old_release'"
 DETERMINISM = "a_seed_always_gives_the_same_trace"
 #: It compiles RocksDB and all crates from nothing, so it is a part of its own.
 CARGO_INSTALL = "install/test_cargo.py::test_cargo_install_from_git"
+#: It needs a cluster of another size, so it is a part of its own.
+SIX_NODES = "e2e/test_six_nodes.py"
 IN_RELEASE = {Stage.RELEASE: Share(None)}
 
 
@@ -167,11 +169,19 @@ PARTS = (
     # all cores, and would starve a second part.
     Part(
         "cluster-exclusive",
-        "tools/setup/packages.sh java && tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive'",
+        f"tools/setup/packages.sh java && tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive' --ignore {SIX_NODES}",
         Lane.CPU,
         (*STORIES, "tests/upgrade"),
         (*BUILT, "kubernetes"),
         stages={Stage.CLUSTER: Share(900)},
+    ),
+    Part(
+        "six-nodes",
+        f"tools/setup/packages.sh java && ANABRANCH_NIGHTLY=1 tools/setup/pytest.sh 0 {SIX_NODES} -s",
+        Lane.CPU,
+        (*STORIES, "tests/upgrade"),
+        (*BUILT, "kubernetes"),
+        stages={Stage.CLUSTER: Share(420)},
     ),
     # These tests run thousands of pipes and several JVMs. Beside a busy cluster, they would miss their deadlines.
     Part(
@@ -335,7 +345,7 @@ PARTS = (
         Lane.WAITING,
         (*KUBERNETES, "tests/dashboards", "tests/metrics_sources"),
         (*BUILT, "kubernetes"),
-        stages={Stage.CLUSTER: Share(1000)},
+        stages={Stage.CLUSTER: Share(700)},
     ),
     Part(
         "health",
@@ -492,6 +502,6 @@ PARTS = (
         Lane.CPU,
         ("tests/cluster", "tools/image", "tests/harness", "tools/setup"),
         (*BUILT, "kubernetes"),
-        stages={Stage.CLUSTER: Share(500)},
+        stages={Stage.CLUSTER: Share(380)},
     ),
 )

@@ -130,7 +130,7 @@ impl Planner<'_> {
     /// lost. A new shard needs none: either it has no records, or `without_used_children` holds the change back.
     fn replace(&mut self, shard: &PlacedShard, pods: &[usize]) {
         let pool = self.pool;
-        let (gone, kept): (Vec<usize>, Vec<usize>) =
+        let (gone, mut kept): (Vec<usize>, Vec<usize>) =
             pods.iter().partition(|index| pool.is_gone(**index));
         let is_new = shard.stage == ShardStage::Creating;
         if gone.is_empty() || !(is_new || pool.has_majority(shard)) {
@@ -138,6 +138,14 @@ impl Planner<'_> {
         }
 
         let loads = &self.round.loads;
+        if pool.is_gone(pods[0]) && !is_new {
+            // The next leader sends the copy. A copyset has only two senders left, so they must share the work.
+            kept.sort_by_key(|&index| {
+                let votes = shard.voters.contains(&pool.candidates[index].pod);
+                (!(votes && pool.works(index)), loads.leaders(index))
+            });
+        }
+
         // Release 0.4 assigned replicas to pods that had never run. Their slots may never exist.
         let is_absent = |index: &usize| pool.candidates[*index].health == PodHealth::Absent;
         let may_overcommit = self.has_enough_slots || gone.iter().any(is_absent);

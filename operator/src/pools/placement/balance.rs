@@ -3,8 +3,9 @@
 use std::collections::BinaryHeap;
 
 use super::change::MoveCause;
+use super::copysets::prefers_copyset;
 use super::pod_loads::Colocated;
-use super::pool::PodRole;
+use super::pool::{PlacedShard, PodRole};
 use super::round::{Movable, Move, Round};
 
 /// What the move of a replica achieves. Earlier fields matter more, and the default is nothing.
@@ -15,6 +16,34 @@ struct Benefit {
     /// Fewer replicas share a node or a zone afterwards.
     separates: bool,
     gain: u64,
+    /// The shard's other replicas in the copyset of the new pod.
+    mates: usize,
+    /// The weight on the pods of the other replicas. The higher it is, the sooner these follow to the new copyset.
+    weight_of_others: u64,
+}
+
+/// The moves that a pass over the pods considers.
+#[derive(Debug, Clone, Copy)]
+enum Pass {
+    /// Those that take a replica to a copyset that has another replica of its shard. They leave a pod at least
+    /// `average_weight`, so that it needs no replica back.
+    Following {
+        average_weight: u64,
+    },
+    All,
+}
+
+impl Pass {
+    fn takes_from(self, weight: u64, shard: &PlacedShard) -> bool {
+        match self {
+            Self::Following { average_weight } => weight >= average_weight + shard.weight(),
+            Self::All => true,
+        }
+    }
+
+    fn accepts(self, benefit: Benefit) -> bool {
+        matches!(self, Self::All) || benefit.mates > 0
+    }
 }
 
 enum Action {
@@ -22,7 +51,10 @@ enum Action {
     Renew,
 }
 
-/// Takes replicas off the pod with the highest load, again and again, as far as the limits of the round allow.
+/// Moves replicas to pods with less load, as far as the limits of the round allow.
+///
+/// A shard moves one replica at a time, and a new pod takes only a few copies at once. If other shards got these copies
+/// first, new pods would fill up with single replicas of many shards. So the shards that have begun to move go first.
 pub(super) fn balance_replicas(round: &mut Round<'_>, shards: &[Movable<'_>]) {
     let mut by_pod = vec![Vec::new(); round.pool.candidates.len()];
     for movable in shards {
@@ -31,6 +63,13 @@ pub(super) fn balance_replicas(round: &mut Round<'_>, shards: &[Movable<'_>]) {
         }
     }
 
+    let average_weight = round.loads.average_weight();
+    unload_pods(round, &by_pod, Pass::Following { average_weight });
+    unload_pods(round, &by_pod, Pass::All);
+}
+
+/// Takes replicas off the pod with the highest load, again and again. `by_pod` has the shards of each pod.
+fn unload_pods(round: &mut Round<'_>, by_pod: &[Vec<&Movable<'_>>], pass: Pass) {
     let mut by_load: BinaryHeap<_> = (0..by_pod.len())
         .map(|index| (round.loads.replicas(index), index))
         .collect();
@@ -38,7 +77,9 @@ pub(super) fn balance_replicas(round: &mut Round<'_>, shards: &[Movable<'_>]) {
         let mut best = None;
         let mut best_benefit = Benefit::default();
         for &movable in &by_pod[from] {
-            if let Some((step, benefit)) = best_move(round, movable, from)
+            if pass.takes_from(round.loads.replicas(from).weight, movable.shard)
+                && let Some((step, benefit)) = best_move(round, movable, from)
+                && pass.accepts(benefit)
                 && benefit > best_benefit
                 && let Some(action) = action(round, movable, step)
             {
@@ -55,7 +96,7 @@ pub(super) fn balance_replicas(round: &mut Round<'_>, shards: &[Movable<'_>]) {
     }
 }
 
-/// Where the replica on the pod `from` would go, and what that would achieve.
+/// Where the replica on the pod `from` would go, and what that would achieve. A copyset alone is no reason to move.
 fn best_move(round: &Round<'_>, movable: &Movable<'_>, from: usize) -> Option<(Move, Benefit)> {
     let loads = &round.loads;
     let shard = movable.shard;
@@ -65,23 +106,35 @@ fn best_move(round: &Round<'_>, movable: &Movable<'_>, from: usize) -> Option<(M
     }
 
     let others = movable.pods_without(from);
-    let to = loads.best_pod(shard, &others, |index| {
+    let is_allowed = |index: usize| {
         let pod = &round.pool.candidates[index];
         index != from && pod.is_steady && pod.role == PodRole::Stays
-    })?;
-    if loads.is_full(to) || !loads.has_slot_for(shard, to) {
+    };
+    let lowest = loads.lowest_ranked_pod(shard, &others, is_allowed)?;
+    if loads.is_full(lowest) || !loads.has_slot_for(shard, lowest) {
         return None;
     }
 
-    let after = loads.colocated(to, &others);
-    let gain = loads
-        .replicas(from)
-        .gain_of_move(shard.weight(), loads.replicas(to));
-    let benefit = Benefit {
+    let after = loads.colocated(lowest, &others);
+    let share = loads.replicas(from);
+    let gain_at = |index: usize| share.gain_of_move(shard.weight(), loads.replicas(index));
+    let mut benefit = Benefit {
         frees_slot: !shard.is_closed() && loads.is_overcommitted(from),
         separates: after < before,
-        gain: if after <= before { gain } else { 0 },
+        gain: if after <= before { gain_at(lowest) } else { 0 },
+        ..Benefit::default()
     };
+    if benefit == Benefit::default() {
+        return None;
+    }
+
+    let pays_off = |index: usize| is_allowed(index) && gain_at(index) > 0;
+    let mate = loads.mate_as_good_as(lowest, shard, &others, pays_off);
+    let to = mate.unwrap_or(lowest);
+    if prefers_copyset(shard) {
+        benefit.mates = loads.copysets.mates(to, &others);
+        benefit.weight_of_others = others.iter().map(|pod| loads.replicas(*pod).weight).sum();
+    }
     Some((Move { from, to }, benefit))
 }
 

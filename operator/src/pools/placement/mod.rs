@@ -1,4 +1,5 @@
 //! Assigns the replicas of a pool's shards to its pods: spread over nodes and zones, evenly loaded, and with few moves.
+//! Where that leaves a choice, shards share their pods.
 //!
 //! This module is pure and has no state. Each call derives the progress of a move from the shard's assigned pods,
 //! voters and leader.
@@ -14,6 +15,7 @@
 mod assign;
 mod balance;
 mod change;
+mod copysets;
 mod moves;
 mod pod_loads;
 mod pool;
@@ -35,5 +37,7 @@ pub use zones::{Zones, exposed_shards, growth_step};
 
 #[cfg(test)]
 mod capacity_test;
+#[cfg(test)]
+mod copysets_test;
 #[cfg(test)]
 pub(super) mod moves_test;

@@ -1,7 +1,9 @@
 //! Tracks the load that each pod will have when the running moves have ended, and picks the best pod for a replica.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::copysets::{Copysets, prefers_copyset};
 use super::pool::{PlacedShard, PodHealth, Pool, REPLICAS_PER_POD_MAX, Volume, is_nearly_full};
 use super::zones::Zones;
 
@@ -79,15 +81,19 @@ struct Ranking {
 pub(super) struct PodLoads<'a> {
     pool: &'a Pool,
     pub(super) zones: Zones,
+    pub(super) copysets: Copysets,
     loads: Vec<PodLoad>,
     rankings: BTreeMap<Option<usize>, Ranking>,
 }
 
 impl<'a> PodLoads<'a> {
     pub(super) fn of(pool: &'a Pool) -> Self {
+        let zones = Zones::of(pool);
+        let copysets = Copysets::of(pool, &zones);
         let mut loads = Self {
             pool,
-            zones: Zones::of(pool),
+            zones,
+            copysets,
             loads: vec![PodLoad::default(); pool.candidates.len()],
             rankings: BTreeMap::new(),
         };
@@ -131,6 +137,15 @@ impl<'a> PodLoads<'a> {
         if !self.pool.stays(index) || pod.health == PodHealth::Absent {
             return;
         }
+        let for_open = self.rank_for_open(index);
+        let for_closed = self.rank_for_closed(index);
+        let ranking = self.rankings.entry(self.zones.of_pod(index)).or_default();
+        update(&mut ranking.for_open, for_open);
+        update(&mut ranking.for_closed, for_closed);
+    }
+
+    fn rank_for_closed(&self, index: usize) -> Rank {
+        let pod = &self.pool.candidates[index];
         let is_down = !self.pool.works(index);
         let drawback = if pod.health == PodHealth::Lost || (is_down && pod.node.is_none()) {
             Drawback::Away
@@ -139,27 +154,35 @@ impl<'a> PodLoads<'a> {
         } else {
             Drawback::None
         };
-        let for_closed = Rank {
+        Rank {
             drawback,
             colocated: Colocated::default(),
             is_down,
             replicas: Share::default(),
             all_replicas: self.loads[index].all_replicas,
             index,
-        };
-        let mut for_open = Rank {
+        }
+    }
+
+    fn rank_for_open(&self, index: usize) -> Rank {
+        let mut rank = Rank {
             replicas: self.replicas(index),
-            ..for_closed
+            ..self.rank_for_closed(index)
         };
         if !self.has_free_slot(index) {
-            for_open.drawback = drawback.max(Drawback::NoSlot);
+            rank.drawback = rank.drawback.max(Drawback::NoSlot);
             // Pods exceed their slots evenly, whatever their load.
-            for_open.replicas.weight = u64::MAX;
+            rank.replicas.weight = u64::MAX;
         }
+        rank
+    }
 
-        let ranking = self.rankings.entry(self.zones.of_pod(index)).or_default();
-        update(&mut ranking.for_open, for_open);
-        update(&mut ranking.for_closed, for_closed);
+    /// The average weight of the replicas on a pod that answers and stays, rounded down.
+    pub(super) fn average_weight(&self) -> u64 {
+        let total: u64 = self.loads.iter().map(|load| load.replicas.weight).sum();
+        let is_usable = |index: &usize| self.pool.stays(*index) && self.pool.is_up(*index);
+        let pods = (0..self.loads.len()).filter(is_usable).count();
+        total / pods.max(1) as u64
     }
 
     pub(super) fn replicas(&self, index: usize) -> Share {
@@ -193,6 +216,58 @@ impl<'a> PodLoads<'a> {
     /// The best pod for a replica of `shard` beside those on the pods `others`. Every new replica gets its pod here, so
     /// none breaks the rule of the zones or goes to a pod that has never run.
     pub(super) fn best_pod(
+        &self,
+        shard: &PlacedShard,
+        others: &[usize],
+        is_allowed: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
+        let lowest = self.lowest_ranked_pod(shard, others, &is_allowed)?;
+        let mate = self.mate_as_good_as(lowest, shard, others, is_allowed);
+        Some(mate.unwrap_or(lowest))
+    }
+
+    /// A pod in the copyset of one of `others` that is as good as the pod `lowest`. It may have more load, but so little
+    /// more that a move of the replica to `lowest` would not pay off.
+    pub(super) fn mate_as_good_as(
+        &self,
+        lowest: usize,
+        shard: &PlacedShard,
+        others: &[usize],
+        is_allowed: impl Fn(usize) -> bool,
+    ) -> Option<usize> {
+        if !prefers_copyset(shard) {
+            return None;
+        }
+        let rank_of = |index: usize| Rank {
+            colocated: self.colocated(index, others),
+            ..self.rank_for_open(index)
+        };
+        let best = rank_of(lowest);
+        let is_as_good = |rank: &Rank| {
+            let mut with_replica = rank.replicas;
+            with_replica.change(shard.weight(), u64::saturating_add);
+            rank.drawback == Drawback::None
+                && rank.colocated == best.colocated
+                && rank.is_down == best.is_down
+                && with_replica.gain_of_move(shard.weight(), self.replicas(lowest)) == 0
+        };
+        let may_take = |index: &usize| {
+            let zone = self.zones.of_pod(*index);
+            !others.contains(index)
+                && self.zones.allows(zone, others, shard.replica_count())
+                && is_allowed(*index)
+        };
+
+        let mates = others.iter().flat_map(|pod| self.copysets.of_pod(*pod));
+        let ranks = mates.copied().filter(may_take).map(rank_of);
+        ranks
+            .filter(is_as_good)
+            .min_by_key(|rank| (Reverse(self.copysets.mates(rank.index, others)), *rank))
+            .map(|rank| rank.index)
+    }
+
+    /// The best pod if copysets do not count.
+    pub(super) fn lowest_ranked_pod(
         &self,
         shard: &PlacedShard,
         others: &[usize],

@@ -1,6 +1,6 @@
 //! The client side of a multiplexed gRPC stream: batches requests, matches responses to them, and reconnects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::mem;
 use std::panic::AssertUnwindSafe;
@@ -25,7 +25,7 @@ const QUEUED_CALLS_MAX: usize = 1024;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// A batch of at least this size takes no more requests.
 const BATCH_BYTES_ENOUGH: usize = 2 << 20;
-/// Requests in one batch.
+/// A batch with this many requests takes no further call.
 const BATCH_REQUESTS_MAX: usize = 256;
 
 /// Opens streams to one other process.
@@ -61,12 +61,29 @@ impl<Q, A> Clone for RpcClient<Q, A> {
 }
 
 #[derive(Debug)]
-struct Call<Q, A> {
-    request: Q,
-    responder: Responder<A>,
+enum Call<Q, A> {
+    One(Q, oneshot::Sender<Result<A, Status>>),
+    All(Vec<Q>, mpsc::UnboundedSender<Vec<Indexed<A>>>),
 }
 
-type Responder<A> = oneshot::Sender<Result<A, Status>>;
+/// A response, and the index of its request in a call with several.
+#[derive(Debug)]
+struct Indexed<A> {
+    index: usize,
+    response: A,
+}
+
+/// The caller that waits for the responses to consecutive requests.
+#[derive(Debug)]
+enum Responder<A> {
+    One(oneshot::Sender<Result<A, Status>>),
+    All {
+        /// Holds at most one response for each request.
+        caller: mpsc::UnboundedSender<Vec<Indexed<A>>>,
+        requests: usize,
+        unanswered: usize,
+    },
+}
 
 impl<Q: NumberedRequest, A: NumberedResponse> RpcClient<Q, A> {
     /// Sends requests over `transport`. The stream opens with the first request, and again after it broke.
@@ -85,9 +102,23 @@ impl<Q: NumberedRequest, A: NumberedResponse> RpcClient<Q, A> {
     /// may have executed the request.
     pub async fn call(&self, request: Q) -> Result<A, Status> {
         let (responder, response) = oneshot::channel();
-        let queued = self.queue.send(Call { request, responder }).await;
+        let queued = self.queue.send(Call::One(request, responder)).await;
         queued.map_err(|_| Status::cancelled("this process is shutting down"))?;
         response.await.unwrap_or_else(|_| Err(connection_lost()))
+    }
+
+    /// Like [`Self::call`] for each of `requests`, at the cost of one call. `on_response` gets each response as it arrives, with the
+    /// index of its request. Returns when all are answered, or the stream has failed.
+    pub async fn call_all(&self, requests: Vec<Q>, mut on_response: impl FnMut(usize, A)) {
+        let (caller, mut responses) = mpsc::unbounded_channel();
+        if requests.is_empty() || self.queue.send(Call::All(requests, caller)).await.is_err() {
+            return;
+        }
+        while let Some(arrived) = responses.recv().await {
+            for Indexed { index, response } in arrived {
+                on_response(index, response);
+            }
+        }
     }
 }
 
@@ -101,10 +132,12 @@ type CallQueue<Q, A> = Arc<Mutex<mpsc::Receiver<Call<Q, A>>>>;
 async fn run<L: Transport>(transport: L, queued_calls: CallQueue<L::Request, L::Response>) {
     while let Some(first) = poll_fn(|context| queued_calls.lock().poll_recv(context)).await {
         let in_flight = Arc::new(Mutex::new(InFlight::default()));
+        let mut unsent = VecDeque::new();
+        in_flight.lock().register(first, &mut unsent);
         let batches = RequestBatches {
             in_flight: Arc::clone(&in_flight),
             queued_calls: Arc::clone(&queued_calls),
-            next: in_flight.lock().register(first),
+            unsent,
             gathering: Gathering::new(L::YIELDS_MAX),
         };
         let streaming = async {
@@ -120,7 +153,9 @@ async fn run<L: Transport>(transport: L, queued_calls: CallQueue<L::Request, L::
             Err(error) => {
                 in_flight.lock().fail_all(&error);
                 while let Ok(call) = queued_calls.lock().try_recv() {
-                    let _ = call.responder.send(Err(error.clone()));
+                    if let Call::One(_, caller) = call {
+                        let _ = caller.send(Err(error.clone()));
+                    }
                 }
                 sleep(L::RECONNECT_BACKOFF).await;
             }
@@ -145,7 +180,7 @@ async fn receive_responses<A: NumberedResponse>(
 /// Requests of one stream that were sent and have no response yet.
 #[derive(Debug)]
 struct InFlight<A> {
-    /// By request number: when the stream breaks, callers are notified in the order of their requests.
+    /// By the number of their first request: when the stream breaks, callers are notified in the order of their requests.
     responders: BTreeMap<u64, Responder<A>>,
     last_id: u64,
     is_closed: bool,
@@ -162,22 +197,68 @@ impl<A> Default for InFlight<A> {
 }
 
 impl<A: NumberedResponse> InFlight<A> {
-    /// Numbers a request. Returns `None` if the caller has given up.
-    fn register<Q: NumberedRequest>(&mut self, call: Call<Q, A>) -> Option<Q> {
-        if call.responder.is_closed() {
-            return None;
+    /// Numbers the requests of `call` and adds them to `unsent`, unless the caller no longer waits.
+    fn register<Q: NumberedRequest>(&mut self, call: Call<Q, A>, unsent: &mut VecDeque<Q>) {
+        let earlier = unsent.len();
+        let responder = match call {
+            Call::One(request, caller) if !caller.is_closed() => {
+                unsent.push_back(request);
+                Responder::One(caller)
+            }
+            Call::All(requests, caller) if !caller.is_closed() => {
+                let count = requests.len();
+                unsent.extend(requests);
+                Responder::All {
+                    caller,
+                    requests: count,
+                    unanswered: count,
+                }
+            }
+            Call::One(..) | Call::All(..) => return,
+        };
+        self.responders.insert(self.last_id + 1, responder);
+        for request in unsent.range_mut(earlier..) {
+            self.last_id += 1;
+            request.set_id(self.last_id);
         }
-        let mut request = call.request;
-        self.last_id += 1;
-        request.set_id(self.last_id);
-        self.responders.insert(self.last_id, call.responder);
-        Some(request)
     }
 
     fn complete(&mut self, batch: Vec<A>) {
-        for response in batch {
-            if let Some(responder) = self.responders.remove(&response.id()) {
-                let _ = responder.send(Ok(response));
+        let mut responses = batch.into_iter().peekable();
+        while let Some(id) = responses.peek().map(A::id) {
+            let found = self.responders.range_mut(..=id).next_back();
+            let Some((
+                &first,
+                Responder::All {
+                    caller,
+                    requests,
+                    unanswered,
+                },
+            )) = found
+            else {
+                let answered = responses.next().zip(self.responders.remove(&id));
+                if let Some((response, Responder::One(caller))) = answered {
+                    let _ = caller.send(Ok(response));
+                }
+                continue;
+            };
+            let index_of = |response: &A| {
+                let index = usize::try_from(response.id().checked_sub(first)?).ok()?;
+                (index < *requests).then_some(index)
+            };
+            let mut arrived = Vec::with_capacity(responses.len().min(*unanswered));
+            while let Some(index) = responses.peek().and_then(index_of) {
+                arrived.extend(responses.next().map(|response| Indexed { index, response }));
+            }
+            if arrived.is_empty() {
+                // No request has this number.
+                responses.next();
+                continue;
+            }
+            *unanswered = unanswered.saturating_sub(arrived.len());
+            let _ = caller.send(arrived);
+            if *unanswered == 0 {
+                self.responders.remove(&first);
             }
         }
     }
@@ -185,8 +266,10 @@ impl<A: NumberedResponse> InFlight<A> {
     /// Stops the stream and fails all its calls.
     fn fail_all(&mut self, error: &Status) {
         self.is_closed = true;
-        for (_, responder) in mem::take(&mut self.responders) {
-            let _ = responder.send(Err(error.clone()));
+        for responder in mem::take(&mut self.responders).into_values() {
+            if let Responder::One(caller) = responder {
+                let _ = caller.send(Err(error.clone()));
+            }
         }
     }
 }
@@ -233,8 +316,8 @@ impl Gathering {
 pub struct RequestBatches<Q, A> {
     in_flight: Arc<Mutex<InFlight<A>>>,
     queued_calls: CallQueue<Q, A>,
-    /// The request that the stream was opened for.
-    next: Option<Q>,
+    /// Numbered requests: those that the stream was opened for, or that did not fit into the last batch.
+    unsent: VecDeque<Q>,
     gathering: Gathering,
 }
 
@@ -243,7 +326,6 @@ impl<Q: NumberedRequest, A: NumberedResponse> Stream for RequestBatches<Q, A> {
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Vec<Q>>> {
         let batches = self.get_mut();
-        let mut batch: Vec<_> = batches.next.take().into_iter().collect();
         let mut in_flight = batches.in_flight.lock();
         // A broken stream must leave queued requests to its successor.
         if in_flight.is_closed {
@@ -251,22 +333,29 @@ impl<Q: NumberedRequest, A: NumberedResponse> Stream for RequestBatches<Q, A> {
         }
         let mut queued_calls = batches.queued_calls.lock();
         // A request on an idle stream does not wait.
-        if batch.is_empty() && !in_flight.responders.is_empty() {
+        if batches.unsent.is_empty() && !in_flight.responders.is_empty() {
             ready!(batches.gathering.poll(queued_calls.len(), context));
         } else {
             batches.gathering.reset();
         }
-        let mut bytes = batch.first().map_or(0, Q::encoded_len);
-        while bytes < BATCH_BYTES_ENOUGH && batch.len() < BATCH_REQUESTS_MAX {
-            let call = match queued_calls.poll_recv(context) {
+        let mut batch = Vec::new();
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES_ENOUGH {
+            if let Some(request) = batches.unsent.pop_front() {
+                bytes += request.encoded_len();
+                batch.push(request);
+                continue;
+            }
+            if batch.len() >= BATCH_REQUESTS_MAX {
+                break;
+            }
+            match queued_calls.poll_recv(context) {
                 Poll::Pending if batch.is_empty() => return Poll::Pending,
                 Poll::Ready(None) if batch.is_empty() => return Poll::Ready(None),
                 Poll::Pending | Poll::Ready(None) => break,
-                Poll::Ready(Some(call)) => call,
-            };
-            let request = in_flight.register(call);
-            bytes += request.as_ref().map_or(0, Q::encoded_len);
-            batch.extend(request);
+                Poll::Ready(Some(call)) => in_flight.register(call, &mut batches.unsent),
+            }
+            batch.reserve(batches.unsent.len());
         }
         Poll::Ready(Some(batch))
     }

@@ -124,6 +124,50 @@ async fn queued_calls_share_a_batch_and_each_gets_its_own_response() {
     assert_eq!(transport.sent(), [texts]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_slow_request_of_a_call_delays_no_other_response() {
+    let transport = Echo::default();
+    let client = RpcClient::new(transport.clone());
+    let started = tokio::time::Instant::now();
+    let mut arrived = Vec::new();
+    let all = client.call_all(["a", "slow", "b"].map(message).into(), |index, response| {
+        arrived.push((index, response.text, started.elapsed().as_secs()));
+    });
+    let (before, (), after) =
+        tokio::join!(client.call(message("x")), all, client.call(message("y")));
+    assert_eq!(before.expect("answered").text, "x");
+    assert_eq!(after.expect("answered").text, "y");
+    let expected = [(0, "a", 0), (2, "b", 0), (1, "slow", 1)];
+    assert_eq!(
+        arrived,
+        expected.map(|(index, text, at)| (index, text.to_owned(), at))
+    );
+    assert_eq!(transport.sent(), [["x", "a", "slow", "b", "y"]]);
+}
+
+#[tokio::test]
+async fn a_large_call_is_sent_in_several_batches() {
+    let transport = Echo::default();
+    let client = RpcClient::new(transport.clone());
+    let requests = vec![message(&"x".repeat(1 << 20)); 5];
+    let mut indexes = Vec::new();
+    client
+        .call_all(requests, |index, _| indexes.push(index))
+        .await;
+    assert_eq!(indexes, [0, 1, 2, 3, 4]);
+    assert!(transport.sent().iter().map(Vec::len).eq([2, 2, 1]));
+}
+
+#[tokio::test]
+async fn a_call_with_several_requests_ends_when_the_stream_breaks() {
+    let client = RpcClient::new(Echo::default());
+    let requests = ["slow", "break"].map(message).into();
+    let mut answered = 0;
+    client.call_all(requests, |_, _| answered += 1).await;
+    assert_eq!(answered, 0);
+    assert!(client.call(message("next")).await.is_ok());
+}
+
 /// Leaves the batches of its stream to the test, and never responds.
 struct Silent(mpsc::UnboundedSender<RequestBatches<Message, Message>>);
 

@@ -116,8 +116,8 @@ fn best_move(round: &Round<'_>, movable: &Movable<'_>, from: usize) -> Option<(M
     }
 
     let after = loads.colocated(lowest, &others);
-    let share = loads.replicas(from);
-    let gain_at = |index: usize| share.gain_of_move(shard.weight(), loads.replicas(index));
+    let source = loads.replicas(from);
+    let gain_at = |index: usize| source.gain_of_move(shard.weight(), loads.replicas(index));
     let mut benefit = Benefit {
         frees_slot: !shard.is_closed() && loads.is_overcommitted(from),
         separates: after < before,

@@ -95,14 +95,14 @@ def test_a_node_whose_large_packets_vanish_loses_its_leaders_and_its_clients(sit
             story.expect_cause(cut_off(pod))
 
 
-def test_the_gateway_of_a_node_that_loses_packets_leaves_the_service(site: ThreePods, state: State) -> None:
+def test_a_gateway_that_loses_packets_leaves_the_service(site: ThreePods, state: State) -> None:
+    """The fault spares the shard pod of that node: a leader on a lossy link may stay, which the manual lists as a known gap."""
     with Story(site, "lossy") as story:
-        # An operator on that node would see the other two gateways as the faulty ones.
-        pod = next(it for it in site.pods if node_of(site.installation, it) != operators_node(site.installation))
+        pod = site.pods[0]
         gateway = gateway_beside(site, pod)
         networks = {node.name: state.addresses.pods_of(node.index) for node in state.nodes}
-        own = networks.pop(node_of(site.installation, pod))
-        with story.during(links.packets_lost(state, [own], networks.values(), LOSS_PERCENT)):
+        del networks[node_of(site.installation, pod)]
+        with story.during(links.packets_lost(state, site.addresses(gateway), networks.values(), LOSS_PERCENT)):
             story.expect_departure_or_replacement(gateway, LOSSY_DEPARTURE_SECONDS)
 
 

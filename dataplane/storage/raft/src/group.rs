@@ -45,6 +45,11 @@ impl Group {
         self.0.may_have_run.store(true, Ordering::Release);
     }
 
+    /// Notes that somebody reads from this replica. Its leader then sends each commit index within milliseconds.
+    pub fn note_reader(&self) {
+        self.0.has_readers.store(true, Ordering::Relaxed);
+    }
+
     /// Starts the group if it is stopped, and makes this replica its leader.
     pub async fn start(&self) -> Result<LeaderState, LogError> {
         Lifecycle(&self.0).start().await

@@ -32,6 +32,8 @@ pub(crate) struct GroupState {
     pub has_ended: AtomicBool,
     /// Whether this replica led without answers from a majority at the last check. Spares each put that check.
     pub was_cut_off: AtomicBool,
+    /// Whether this process has served a read from this replica.
+    pub has_readers: AtomicBool,
     pub repair: LogRepair,
     pub leader_watch: Mutex<LeaderWatch>,
 }
@@ -75,6 +77,7 @@ impl GroupState {
             may_have_run: AtomicBool::new(false),
             has_ended: AtomicBool::new(false),
             was_cut_off: AtomicBool::new(false),
+            has_readers: AtomicBool::new(false),
             repair,
             leader_watch: Mutex::default(),
         }

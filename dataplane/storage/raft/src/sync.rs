@@ -14,7 +14,7 @@ use crate::transport::disk::empty_write;
 use crate::{Journal, proto as pb};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// A follower hears of a commit within 400 ms.
+/// A follower hears of a commit within 100 ms and half a round trip.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns once a majority has the entries before `end_index` on stable storage.

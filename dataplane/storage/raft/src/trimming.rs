@@ -109,12 +109,5 @@ async fn write(
     change: impl FnOnce(&mut Replica) -> Result<(), LogError>,
 ) -> Result<(), LogError> {
     let replica = group.replica().ok_or(LogError::Reloading)?;
-    let durable = replica.try_change(|replica| {
-        change(replica)?;
-        Ok(replica.durable())
-    })?;
-    match durable.wait().await {
-        Ok(()) => Ok(()),
-        Err(_) => replica.look(Replica::check_running),
-    }
+    replica.change_durably(change).await
 }

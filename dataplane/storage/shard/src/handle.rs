@@ -35,7 +35,7 @@ use crate::append::actor::{Actor, Context};
 use crate::append::admission::{Budget, Permit};
 use crate::append::batcher::fits;
 use crate::append::event::{Action, Control, Event, QueuedAppend};
-use crate::append::reply::Reply;
+use crate::append::reply::{AppendReply, Reply};
 use crate::error::Failure;
 use crate::health::faults::SUPERSEDED;
 use crate::pod::background::in_background;
@@ -112,6 +112,14 @@ impl ShardHandle {
         self.append_from(None, append).await
     }
 
+    /// Like [`Self::append`], for a caller that waits for many shards at once.
+    pub(crate) fn start_append(self: &Arc<Self>, append: Append, reply: AppendReply) {
+        match self.check_accepts_puts() {
+            Ok(()) => self.queue_append(None, append, reply),
+            Err(refusal) => reply.refuse(refusal),
+        }
+    }
+
     /// Fails if the bucket has shown that a new record would be in no backup, or get the ordinal of a lost one.
     pub(crate) fn check_accepts_puts(&self) -> Result<(), AppendError> {
         // A follower redirects the put, because only the leader's loss counts.
@@ -142,8 +150,33 @@ impl ShardHandle {
         first_ordinal: Option<u64>,
         append: Append,
     ) -> Result<Appended, AppendError> {
+        let (reply, result) = Reply::channel();
+        self.queue_append(first_ordinal, append, reply);
+        result
+            .await
+            .unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))
+    }
+
+    fn queue_append(
+        self: &Arc<Self>,
+        first_ordinal: Option<u64>,
+        append: Append,
+        reply: AppendReply,
+    ) {
+        match self.admit(first_ordinal, &append) {
+            Ok(permit) => self.post_batched(Event::Append(QueuedAppend {
+                append,
+                first_ordinal,
+                permit,
+                reply,
+            })),
+            Err(refusal) => reply.refuse(refusal),
+        }
+    }
+
+    fn admit(&self, first_ordinal: Option<u64>, append: &Append) -> Result<Permit, AppendError> {
         let bytes = append.stored_len();
-        if !fits(&append, bytes) {
+        if !fits(append, bytes) {
             return Err(AppendError::TooLarge);
         }
         self.check_not_resigned()?;
@@ -153,17 +186,7 @@ impl ShardHandle {
             None => self.shared.store.admits(bytes),
         };
         admitted.map_err(|error| Failure::Log(LogError::Store(error)))?;
-        let permit = Permit::reserve(&self.budget, &self.shared.budget, bytes)?;
-        let (reply, result) = Reply::channel();
-        self.post_batched(Event::Append(QueuedAppend {
-            append,
-            first_ordinal,
-            permit,
-            reply,
-        }));
-        result
-            .await
-            .unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))
+        Permit::reserve(&self.budget, &self.shared.budget, bytes)
     }
 
     /// The records that earlier attempts of a call have stored. Waits for their pending appends, and rejects later ones.
@@ -254,6 +277,7 @@ impl ShardHandle {
         limits: ReadLimits,
         if_slow: SlowRead,
     ) -> Result<ReadBatch, ReadError> {
+        self.group.note_reader();
         let resume = self.locate(from).await?;
         let (limits, _running) = self.shared.budget.share_read(limits);
         let mut attempts = RepairAttempts::default();
@@ -343,6 +367,7 @@ impl ShardHandle {
 
     /// Returns a waiter for new records.
     pub async fn tail(self: &Arc<Self>) -> Result<Tail, ReadError> {
+        self.group.note_reader();
         self.load().await?;
         Ok(Tail::new(self.clone()))
     }

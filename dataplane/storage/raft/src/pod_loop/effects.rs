@@ -1,14 +1,12 @@
 //! Executes the effects that replicas request besides writes, such as messages to peers and timers, and reports the results back.
 //! It holds only weak references to replicas.
 
-use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use anabranch_process::abort_on_panic;
-use anabranch_store::LogError;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -16,84 +14,91 @@ use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep, sleep, sleep_until, timeout};
 
 use super::ReplicaHandle;
+use super::handle::report;
+use super::outbox::Outbox;
 use crate::catch_up::Fetched;
 use crate::proto as pb;
 use crate::proto::response::Answer;
-use crate::replica::{Effect, Installed, Replica, Sent, Session};
+use crate::replica::{Effect, Installed, Sent, Session};
 use crate::throttle::budget::FollowerReads;
-use crate::transport::messages::{self, Appended, Voted};
-use crate::transport::{self, Link};
+use crate::transport::messages::{self, Readers, Voted};
+use crate::transport::{self, ANSWER_TIMEOUT, Link};
 use crate::types::{Vote, end_of};
 
-/// How long another replica may take to answer. Its disk may hang while its connection lives.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two attempts to contact an unreachable replica.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
-/// A new commit index is sent with the next entries, or alone after a delay. Sent at once, it would double the number of
-/// messages. Consumers at a follower see the last record later by up to twice this delay, which grows with the number of shards that wait:
-/// the more shards share the puts, the longer each waits for its next entry.
-const COMMIT_INDEX_DELAY_MIN: Duration = Duration::from_millis(3);
-const COMMIT_INDEX_DELAY_PER_SHARD: Duration = Duration::from_micros(500);
-const COMMIT_INDEX_DELAY_MAX: Duration = Duration::from_millis(200);
+/// How long a commit index waits for entries to the same pod. Sent at once, it would double the number of messages. Readers at a
+/// follower see the last record later by this time.
+fn commit_index_delay(readers: Readers) -> Duration {
+    match readers {
+        Readers::Some => Duration::from_millis(3),
+        Readers::None => Duration::from_millis(100),
+    }
+}
 
 pub(super) struct Effects {
-    /// Requests with entries. They are first polled, and therefore sent, in the order in which they were added.
-    appends: FuturesUnordered<BoxFuture<'static, ()>>,
-    /// Replicas whose commit index waits, and since when.
-    commit_indexes: VecDeque<(Instant, Weak<ReplicaHandle>)>,
+    /// Those that have something to send.
+    outboxes: Vec<Outbox>,
+    /// Outboxes on their way. They are first polled, and therefore sent, in the order in which they were added.
+    calls: FuturesUnordered<BoxFuture<'static, ()>>,
+    /// For the first commit index that is due.
     timer: Pin<Box<Sleep>>,
 }
 
 impl Effects {
     pub(super) fn new() -> Self {
         Self {
-            appends: FuturesUnordered::new(),
-            commit_indexes: VecDeque::new(),
+            outboxes: Vec::new(),
+            calls: FuturesUnordered::new(),
             timer: Box::pin(sleep_until(Instant::now())),
         }
     }
 
-    /// Rare effects get a task of their own.
-    pub(super) fn start(&mut self, replica: &Arc<ReplicaHandle>, effect: Effect) {
+    /// Rare effects get a task of their own. `now` is the time of the round.
+    pub(super) fn start(&mut self, replica: &Arc<ReplicaHandle>, effect: Effect, now: Instant) {
         let replica = Arc::downgrade(replica);
         match effect {
             Effect::Append(link, request, sent) => {
-                // Tokio's cooperative scheduling would interrupt the batch, and might reorder its requests.
-                let append = unconstrained(append(replica, link, request, sent));
-                self.appends.push(append.boxed());
+                let outbox = self.outbox(link, sent.session.node);
+                outbox.add_append(replica, request, sent);
             }
-            Effect::CommitIndexLater => self.commit_indexes.push_back((Instant::now(), replica)),
+            Effect::CommitIndexLater(link, session, readers) => {
+                let outbox = self.outbox(link, session.node);
+                outbox.add_commit_index(replica, session, now + commit_index_delay(readers));
+            }
             rare => spawn(replica, rare),
         }
     }
 
-    /// Sends the new requests, and reports answers and commit indexes that are due.
+    fn outbox(&mut self, link: Arc<Link>, node: u64) -> &mut Outbox {
+        let known = self.outboxes.iter().position(|it| it.is_for(&link, node));
+        let index = known.unwrap_or_else(|| {
+            self.outboxes.push(Outbox::new(link, node));
+            self.outboxes.len() - 1
+        });
+        &mut self.outboxes[index]
+    }
+
+    /// Sends the new requests and the commit indexes that are due, and reports answers.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) {
-        while let Poll::Ready(Some(())) = self.appends.poll_next_unpin(context) {}
-        if self.commit_indexes.is_empty() {
-            return;
-        }
-        let waiting = u32::try_from(self.commit_indexes.len()).unwrap_or(u32::MAX);
-        let delay = (COMMIT_INDEX_DELAY_PER_SHARD * waiting)
-            .clamp(COMMIT_INDEX_DELAY_MIN, COMMIT_INDEX_DELAY_MAX);
-        let now = Instant::now();
-        while let Some((since, replica)) = self.commit_indexes.front() {
-            let due = *since + delay;
-            if due > now {
-                if self.timer.deadline() != due {
-                    self.timer.as_mut().reset(due);
-                }
-                if self.timer.poll_unpin(context).is_pending() {
-                    return;
-                }
+        while !self.outboxes.is_empty() {
+            let now = Instant::now();
+            for outbox in self.outboxes.extract_if(.., |it| it.must_leave(now)) {
+                // Tokio's cooperative scheduling would interrupt the call, and a later one might pass it.
+                self.calls.push(unconstrained(outbox.send()).boxed());
             }
-            report(replica, |replica| {
-                replica.on_commit_index_due();
-                Ok(())
-            });
-            self.commit_indexes.pop_front();
+            let Some(due) = self.outboxes.iter().filter_map(Outbox::due).min() else {
+                break;
+            };
+            if self.timer.deadline() != due {
+                self.timer.as_mut().reset(due);
+            }
+            if self.timer.poll_unpin(context).is_pending() {
+                break;
+            }
         }
+        while let Poll::Ready(Some(())) = self.calls.poll_next_unpin(context) {}
     }
 }
 
@@ -109,18 +114,10 @@ fn spawn(replica: Weak<ReplicaHandle>, effect: Effect) {
             Effect::Fetch(session, index, reads) => fetch(replica, session, index, reads).await,
             Effect::ProbeLater(link, session) => probe_later(&replica, &link, session).await,
             // Only the loop has the timer.
-            Effect::CommitIndexLater => {}
+            Effect::CommitIndexLater(..) => {}
         }
     };
     tokio::spawn(abort_on_panic("request of a replica", work));
-}
-
-/// Changes the replica, if it still runs. A failure shows in its status.
-fn report<T>(
-    replica: &Weak<ReplicaHandle>,
-    change: impl FnOnce(&mut Replica) -> Result<T, LogError>,
-) -> Option<T> {
-    replica.upgrade()?.try_change(change).ok()
 }
 
 async fn call(link: &Link, request: pb::Request) -> Option<Answer> {
@@ -128,11 +125,10 @@ async fn call(link: &Link, request: pb::Request) -> Option<Answer> {
 }
 
 async fn append(replica: Weak<ReplicaHandle>, link: Arc<Link>, request: pb::Request, sent: Sent) {
-    let answer = match call(&link, request).await {
-        Some(Answer::Appended(appended)) => Appended::from_proto(&appended).ok(),
-        _ => None,
-    };
-    report(&replica, |replica| replica.on_appended(sent, answer));
+    let answer = call(&link, request).await;
+    report(&replica, |replica| {
+        replica.on_appended(sent, answer.as_ref())
+    });
 }
 
 /// Without an answer, the election repeats the request in its next round.

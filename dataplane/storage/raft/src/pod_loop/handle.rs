@@ -1,7 +1,7 @@
 //! The lock around a running replica. After each change, it queues the replica for the next round of its loop if necessary.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use anabranch_store::{LogError, Store};
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::{Event, JoinedWrite, Round};
 use crate::GroupSettings;
 use crate::catch_up::CatchUp;
-use crate::replica::Replica;
+use crate::replica::{Durable, Replica};
 use crate::transport::disk::DiskWatch;
 
 pub(crate) struct ReplicaHandle {
@@ -79,6 +79,32 @@ impl ReplicaHandle {
         self.change(|replica| replica.try_change(change))
     }
 
+    /// Like [`Self::try_change`], and returns once the writes so far are on disk.
+    pub(crate) async fn change_durably<T>(
+        self: &Arc<Self>,
+        change: impl FnOnce(&mut Replica) -> Result<T, LogError>,
+    ) -> Result<T, LogError> {
+        let durable = Durable::default();
+        let result = self.try_change(|replica| {
+            let result = change(replica)?;
+            replica.add_writes_to(&durable);
+            Ok(result)
+        })?;
+        durable.wait().await;
+        self.check_not_failed().map(|()| result)
+    }
+
+    /// Shows whether the writes of a [`Durable`] have succeeded.
+    pub(crate) fn check_not_failed(&self) -> Result<(), LogError> {
+        self.look(|replica| {
+            if replica.has_failed() {
+                replica.check_running()
+            } else {
+                Ok(())
+            }
+        })
+    }
+
     /// The replica asks for the next round at once if this one has left work.
     pub(super) fn take_part(self: &Arc<Self>, round: &mut Round) -> Option<JoinedWrite> {
         self.locked.lock().is_queued = false;
@@ -104,6 +130,14 @@ impl ReplicaHandle {
             timeout_at(deadline, changed).await.ok()?;
         }
     }
+}
+
+/// Changes the replica, if it still runs. A failure shows in its status.
+pub(super) fn report<T>(
+    replica: &Weak<ReplicaHandle>,
+    change: impl FnOnce(&mut Replica) -> Result<T, LogError>,
+) -> Option<T> {
+    replica.upgrade()?.try_change(change).ok()
 }
 
 impl fmt::Debug for ReplicaHandle {

@@ -6,13 +6,14 @@
 //!                             └──────── finished writes ◄───┘     answers ◄────┘
 //! ```
 //!
-//! A put that spreads over hundreds of shards is therefore one write, one batch on the stream to each peer, and one wake-up
+//! A put that spreads over hundreds of shards is therefore one write, one call to each peer, and one wake-up
 //! when these are done.
 //!
 //! **Invariant:** a replica belongs to one loop and takes part once in a round, so its writes keep their order.
 
 mod effects;
 mod handle;
+mod outbox;
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -22,6 +23,7 @@ use std::task::{Context, Poll};
 use anabranch_process::abort_on_panic;
 use anabranch_store::{Store, StoreError, WriteSet};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::Instant;
 
 use self::effects::Effects;
 pub(crate) use self::handle::ReplicaHandle;
@@ -205,10 +207,11 @@ impl PodLoop {
     }
 
     fn run_round(&mut self) {
+        let now = Instant::now();
         for replica in self.waiting.drain(..) {
             let write = replica.take_part(&mut self.round);
             for effect in self.round.effects.drain(..) {
-                self.effects.start(&replica, effect);
+                self.effects.start(&replica, effect, now);
             }
             if let Some(JoinedWrite { number, durability }) = write {
                 self.round.write(durability).writers.push((replica, number));

@@ -40,6 +40,30 @@ impl Replica {
         position.map_or(Ok(0), |position| self.term_of(LeaderId::of(position)))
     }
 
+    /// Whether this replica runs, follows `leader`, and is not known to differ from it.
+    pub(crate) fn follows(&self, leader: LeaderId) -> bool {
+        self.is_running()
+            && self.vote == Some(Vote::for_leader(leader))
+            && leader.node != self.raft.id
+            && self.divergence.is_none()
+    }
+
+    pub(crate) fn ends_with(&self, last: Position) -> bool {
+        self.log().position(self.log().end) == Some(last)
+    }
+
+    /// Commits the log through `committed`, if it has that entry of its present leader. All earlier entries are then the leader's
+    /// too (Raft's log matching property).
+    pub(crate) fn commit_through(&mut self, committed: Position) -> bool {
+        let has_entry = self.follows(LeaderId::of(committed))
+            && committed.index < self.log().end
+            && self.log().position(committed.index + 1) == Some(committed);
+        if has_entry {
+            self.raft.raft_log.commit_to(committed.index + 1);
+        }
+        has_entry
+    }
+
     pub(crate) fn append_entries(
         &mut self,
         request: AppendEntries,

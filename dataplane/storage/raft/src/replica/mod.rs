@@ -227,7 +227,7 @@ impl Replica {
     /// Takes no more proposals or messages. The followers still learn the commit index.
     pub(crate) fn stop(&mut self) {
         if self.is_running() {
-            self.send_commit_index(self.raft.raft_log.committed);
+            self.send_commit_index();
             self.status = Status::Stopped;
         }
     }
@@ -248,8 +248,9 @@ impl Replica {
         self.unapplied_members.is_empty()
     }
 
-    pub(crate) fn durable(&mut self) -> Durable {
-        self.writes.durable()
+    /// Makes `durable` wait for the writes so far.
+    pub(crate) fn add_writes_to(&mut self, durable: &Durable) {
+        self.writes.add_to(durable);
     }
 
     /// Writes `vote`, unless the replica has a greater one.

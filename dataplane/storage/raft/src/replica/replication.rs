@@ -15,9 +15,10 @@ use raft::eraftpb::{Message, MessageType};
 use super::Replica;
 use crate::proto as pb;
 use crate::proto::request::Call;
+use crate::proto::response::Answer;
 use crate::throttle::budget::FollowerReads;
 use crate::transport::Link;
-use crate::transport::messages::{self, Appended, RequestVote};
+use crate::transport::messages::{self, Appended, Readers, RequestVote};
 use crate::types::Vote;
 
 /// Identifies the requests to one follower since its last failure or rejection. Results from an earlier session are ignored.
@@ -57,8 +58,8 @@ pub(crate) enum Effect {
     Fetch(Session, u64, Option<FollowerReads>),
     /// Calls [`Replica::probe`] after a pause, once the follower's pod answers.
     ProbeLater(Arc<Link>, Session),
-    /// Calls [`Replica::on_commit_index_due`] after a short pause.
-    CommitIndexLater,
+    /// Calls [`Replica::take_commit_index`] when the next requests leave for the follower's pod, or after a pause.
+    CommitIndexLater(Arc<Link>, Session, Readers),
 }
 
 #[derive(Debug)]
@@ -68,6 +69,10 @@ struct Follower {
     has_answered: bool,
     /// The end of the committed entries, as last sent to this follower.
     told_committed: u64,
+    /// Whether [`Effect::CommitIndexLater`] is under way.
+    is_commit_index_queued: bool,
+    /// As of the follower's last answer.
+    readers: Readers,
     /// How far the next probe goes back after a conflict. Doubles, because a pod of release 0.2 does not say where its log ends.
     step_back: u64,
     is_fetching: bool,
@@ -81,8 +86,6 @@ pub(super) struct Followers {
     shard: Bytes,
     all: Vec<Follower>,
     last_session: u64,
-    /// The end of the committed entries when [`Effect::CommitIndexLater`] began its pause.
-    scheduled_commit_index: Option<u64>,
 }
 
 impl Followers {
@@ -91,7 +94,6 @@ impl Followers {
             shard: Bytes::copy_from_slice(&shard.to_bytes()),
             all: Vec::new(),
             last_session: 0,
-            scheduled_commit_index: None,
         }
     }
 
@@ -112,6 +114,10 @@ impl Followers {
         self.all.iter_mut().find(|it| it.session == session)
     }
 
+    fn offset_of(&self, session: Session) -> Option<usize> {
+        self.all.iter().position(|it| it.session == session)
+    }
+
     fn new_session(&mut self, node: u64) -> Session {
         self.last_session += 1;
         let number = self.last_session;
@@ -125,6 +131,7 @@ impl Followers {
         follower.session = next;
         follower.is_fetching = false;
         follower.told_committed = 0;
+        follower.is_commit_index_queued = false;
         Some(follower)
     }
 
@@ -162,6 +169,8 @@ impl Replica {
                     link,
                     has_answered: false,
                     told_committed: 0,
+                    is_commit_index_queued: false,
+                    readers: Readers::Some,
                     step_back: 1,
                     is_fetching: false,
                     reads: None,
@@ -317,9 +326,16 @@ impl Replica {
     pub(crate) fn on_appended(
         &mut self,
         sent: Sent,
-        answer: Option<Appended>,
+        answer: Option<&Answer>,
     ) -> Result<(), LogError> {
-        match answer {
+        let Some(Answer::Appended(answer)) = answer else {
+            self.on_unreachable(sent.session);
+            return self.send_requests();
+        };
+        if let Some(follower) = self.followers.of_session(sent.session) {
+            follower.readers = Readers::of(answer);
+        }
+        match Appended::from_proto(answer).ok() {
             Some(Appended::Done) => return self.on_matched(sent.session, sent.end),
             Some(Appended::Conflict(hint)) if sent.previous_end > 0 => self.on_conflict(sent, hint),
             Some(Appended::HigherVote(vote)) => {
@@ -454,14 +470,18 @@ impl Replica {
         is_due.then_some(end)
     }
 
-    /// The next entries carry the commit index. Only if none follow soon, it is sent alone.
+    /// The shard's next entries carry the commit index. Until then, it waits for a list to the follower's pod.
     pub(super) fn announce_commit_index(&mut self) {
-        let mut offsets = 0..self.followers.all.len();
-        if self.followers.scheduled_commit_index.is_none()
-            && offsets.any(|offset| self.end_without_commit_index(offset).is_some())
-        {
-            self.followers.scheduled_commit_index = Some(self.raft.raft_log.committed);
-            self.effects.push(Effect::CommitIndexLater);
+        for offset in 0..self.followers.all.len() {
+            if !self.followers.all[offset].is_commit_index_queued
+                && self.end_without_commit_index(offset).is_some()
+            {
+                let follower = &mut self.followers.all[offset];
+                follower.is_commit_index_queued = true;
+                let link = follower.link.clone();
+                let effect = Effect::CommitIndexLater(link, follower.session, follower.readers);
+                self.effects.push(effect);
+            }
         }
     }
 
@@ -473,24 +493,38 @@ impl Replica {
         }
     }
 
-    /// If entries have carried the scheduled commit index meanwhile, a newer one gets its own pause. So a busy shard sends none
-    /// alone.
-    pub(crate) fn on_commit_index_due(&mut self) {
-        if let Some(scheduled) = self.followers.scheduled_commit_index.take() {
-            self.send_commit_index(scheduled);
-            self.announce_commit_index();
+    /// The commit index for a list that leaves now. `None` if entries have carried it, or will.
+    pub(crate) fn take_commit_index(&mut self, session: Session) -> Option<pb::CommitIndex> {
+        let offset = self.followers.offset_of(session)?;
+        self.followers.all[offset].is_commit_index_queued = false;
+        self.leadership()?;
+        self.end_without_commit_index(offset)?;
+        let end = self.raft.raft_log.committed;
+        self.followers.all[offset].told_committed = end;
+        Some(pb::CommitIndex {
+            shard: self.followers.shard.clone(),
+            committed: self.log().position(end).map(messages::position_to_proto),
+        })
+    }
+
+    /// The follower has not taken the commit index from a list. A request of its own also shows what the follower lacks.
+    pub(crate) fn on_commit_index_refused(&mut self, session: Session) {
+        if let Some(offset) = self.followers.offset_of(session) {
+            self.followers.all[offset].told_committed = 0;
+            self.send_commit_index_to(offset);
         }
     }
 
-    /// Sends the commit index to the followers that do not know that the entries through `end` are committed.
-    pub(super) fn send_commit_index(&mut self, end: u64) {
+    /// Sends the commit index at once to the followers that lack it.
+    pub(super) fn send_commit_index(&mut self) {
         for offset in 0..self.followers.all.len() {
-            let follower = &self.followers.all[offset];
-            if follower.told_committed < end
-                && let Some(log_end) = self.end_without_commit_index(offset)
-            {
-                self.send_entries(follower.session.node, log_end, 0);
-            }
+            self.send_commit_index_to(offset);
+        }
+    }
+
+    fn send_commit_index_to(&mut self, offset: usize) {
+        if let Some(log_end) = self.end_without_commit_index(offset) {
+            self.send_entries(self.followers.all[offset].session.node, log_end, 0);
         }
     }
 }

@@ -3,6 +3,8 @@
 //! Writes are numbered from 1. All changes between two rounds of the loop are one write.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::Arc;
 
 use anabranch_store::WriteSet;
 use tokio::sync::oneshot;
@@ -25,18 +27,30 @@ struct Submitted {
     is_finished: bool,
 }
 
-/// Resolves when the writes so far are on disk. Fails if one of them does.
+/// Waits until the writes of any number of replicas have ended. **A write has succeeded only if its replica has not failed by then.**
 #[must_use]
 #[derive(Debug)]
-pub(crate) struct Durable(Option<oneshot::Receiver<()>>);
+pub(crate) struct Durable {
+    hold: Hold,
+    released: oneshot::Receiver<Infallible>,
+}
+
+/// Each replica keeps a clone until its writes have ended. The last one closes the channel.
+type Hold = Arc<oneshot::Sender<Infallible>>;
+
+impl Default for Durable {
+    fn default() -> Self {
+        let (hold, released) = oneshot::channel();
+        let hold = Arc::new(hold);
+        Self { hold, released }
+    }
+}
 
 impl Durable {
-    pub(crate) async fn wait(self) -> Result<(), oneshot::error::RecvError> {
-        match self.0 {
-            // One task awaits hundreds of these. Without cooperative yielding, it can answer them in one batch.
-            Some(finished) => tokio::task::coop::unconstrained(finished).await,
-            None => Ok(()),
-        }
+    pub(crate) async fn wait(self) {
+        drop(self.hold);
+        // One task may await hundreds of these. Without cooperative yielding, it can answer them in one batch.
+        let Err(_) = tokio::task::coop::unconstrained(self.released).await;
     }
 }
 
@@ -48,7 +62,7 @@ pub(super) struct Writes {
     submitted: VecDeque<Submitted>,
     /// All writes up to this number have finished.
     finished: u64,
-    waiting: VecDeque<(u64, oneshot::Sender<()>)>,
+    waiting: VecDeque<(u64, Hold)>,
     /// Held until the last write has finished.
     in_flight: Option<InFlightWrite>,
 }
@@ -84,14 +98,11 @@ impl Writes {
         self.finished >= number
     }
 
-    pub(super) fn durable(&mut self) -> Durable {
+    pub(super) fn add_to(&mut self, durable: &Durable) {
         let newest = self.newest();
-        if self.has_finished(newest) {
-            return Durable(None);
+        if !self.has_finished(newest) {
+            self.waiting.push_back((newest, Arc::clone(&durable.hold)));
         }
-        let (sender, receiver) = oneshot::channel();
-        self.waiting.push_back((newest, sender));
-        Durable(Some(receiver))
     }
 
     /// Moves the next write to `set`, and returns its number.
@@ -129,16 +140,13 @@ impl Writes {
     /// Tells those who wait for finished writes.
     pub(super) fn release(&mut self) {
         let finished = self.finished;
-        while let Some((_, waiter)) = self.waiting.pop_front_if(|(number, _)| *number <= finished) {
-            // The request may have been cancelled.
-            let _ = waiter.send(());
-        }
+        self.waiting.retain(|(number, _)| *number > finished);
         if self.has_finished(self.newest()) {
             self.in_flight = None;
         }
     }
 
-    /// Drops the next write, and fails all who wait.
+    /// Drops the next write, and releases all who wait. The replica must have failed.
     pub(super) fn abandon(&mut self) {
         self.next = WriteSet::new();
         self.waiting.clear();

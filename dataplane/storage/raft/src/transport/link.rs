@@ -85,6 +85,15 @@ impl Link {
             None => Err(peer_error("empty answer".to_owned())),
         }
     }
+
+    /// Sends `requests` together. See [`RpcClient::call_all`].
+    pub async fn call_all(
+        &self,
+        requests: Vec<pb::Request>,
+        on_response: impl FnMut(usize, pb::Response),
+    ) {
+        self.calls.call_all(requests, on_response).await;
+    }
 }
 
 /// Opens streams to one pod. Looks its address up for each connection, because a restarted pod has a new one.

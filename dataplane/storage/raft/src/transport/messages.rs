@@ -51,7 +51,7 @@ pub(crate) fn vote_from_proto(vote: Option<pb::Vote>) -> Result<Vote, Malformed>
     })
 }
 
-fn position_to_proto(at: Position) -> pb::LogId {
+pub(crate) fn position_to_proto(at: Position) -> pb::LogId {
     pb::LogId {
         term: at.term,
         leader: at.leader,
@@ -59,7 +59,7 @@ fn position_to_proto(at: Position) -> pb::LogId {
     }
 }
 
-fn position_from_proto(at: pb::LogId) -> Position {
+pub(super) fn position_from_proto(at: pb::LogId) -> Position {
     Position {
         term: at.term,
         leader: at.leader,
@@ -193,8 +193,25 @@ pub(crate) enum Appended {
     HigherVote(Vote),
 }
 
+/// Whether a follower has served a read since its process started. Only then does anybody wait for its commit index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Readers {
+    Some,
+    None,
+}
+
+impl Readers {
+    pub(crate) fn of(answer: &pb::Appended) -> Self {
+        if answer.has_no_readers {
+            Self::None
+        } else {
+            Self::Some
+        }
+    }
+}
+
 impl Appended {
-    pub(crate) fn to_proto(self) -> pb::Appended {
+    pub(crate) fn to_proto(self, readers: Readers) -> pb::Appended {
         let (outcome, vote, common_entries_max) = match self {
             Self::Done => (Outcome::Done, None, None),
             Self::Conflict(common) => (Outcome::Conflict, None, common),
@@ -205,6 +222,7 @@ impl Appended {
             matching: None,
             vote,
             common_entries_max,
+            has_no_readers: readers == Readers::None,
         }
     }
 

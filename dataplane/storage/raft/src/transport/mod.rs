@@ -9,6 +9,9 @@
 //!
 //! **Invariant:** this judgement only starts and prevents elections. It never decides who leads: votes do.
 
+mod batch;
+#[cfg(test)]
+mod batch_test;
 pub(crate) mod disk;
 mod health;
 mod link;
@@ -27,11 +30,12 @@ use anabranch_domain::{PodName, ReplicaId, ShardUid, Timestamp};
 use anabranch_net::{Connector, Tcp, grpc};
 use anabranch_process::abort_on_panic;
 use anabranch_store::Store;
+pub use batch::Directory;
 use bytes::Bytes;
 pub(crate) use link::{Link, PeerError};
 pub(crate) use messages::request;
 use parking_lot::Mutex;
-pub use service::{Directory, RaftServer};
+pub use service::RaftServer;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::proto as pb;
@@ -41,6 +45,8 @@ use crate::transport::health::Health;
 use crate::transport::link::Purpose;
 use crate::transport::ping::Pinger;
 
+/// How long another replica may take to answer. Its disk may hang while its connection lives.
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The unit in which waits for peers and for the disk are counted. A tick that comes late still counts only once.
 const TICK: Duration = Duration::from_millis(100);
 /// A pod about which nothing has asked for this long is no longer pinged.

@@ -4,13 +4,17 @@
 //! from disk again.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anabranch_domain::{PodName, Timestamp};
 use anabranch_store::LogError;
+use anabranch_store::entry::Position;
 use tokio::time::Instant;
 
-use super::messages::{AppendEntries, Appended, InstallSnapshot, RequestVote, Transfer, Voted};
+use super::messages::{
+    AppendEntries, Appended, InstallSnapshot, Readers, RequestVote, Transfer, Voted,
+};
 use crate::divergence::{self, Difference, Refusal};
 use crate::group_state::GroupState;
 use crate::leadership::{Leader, Leadership};
@@ -48,7 +52,7 @@ impl Receiver<'_> {
         self.0.leader_watch.lock().last_message_at = Some(Instant::now());
         match self.0.replica() {
             Some(replica) => Ok(replica),
-            // Boxed, because this future is made for every request.
+            // Boxed, because most requests find the group running.
             None => Box::pin(Lifecycle(self.0).running_or_start()).await,
         }
     }
@@ -59,13 +63,60 @@ impl Receiver<'_> {
         replica: &Arc<ReplicaHandle>,
         handle: impl FnOnce(&mut Replica) -> Result<T, LogError>,
     ) -> Result<T, LogError> {
-        let handled = replica.try_change(|replica| Ok((handle(replica)?, replica.durable())));
-        if let Ok((answer, durable)) = handled
-            && durable.wait().await.is_ok()
-        {
-            return Ok(answer);
+        match replica.change_durably(handle).await {
+            Ok(answer) => Ok(answer),
+            Err(_) => Err(self.stop_if_failed(replica).await),
         }
-        Err(Box::pin(Lifecycle(self.0).stop_if_failed(replica)).await)
+    }
+
+    /// Returns why `replica` has not answered a request.
+    pub(super) async fn stop_if_failed(self, replica: &Arc<ReplicaHandle>) -> LogError {
+        Box::pin(Lifecycle(self.0).stop_if_failed(replica)).await
+    }
+
+    pub(super) fn readers(self) -> Readers {
+        if self.0.has_readers.load(Ordering::Relaxed) {
+            Readers::Some
+        } else {
+            Readers::None
+        }
+    }
+
+    /// Notes a sign of life of `leader`. Fails if this replica has refused its log.
+    fn note_leader(self, leader: LeaderId) -> Result<(), LogError> {
+        let refusal = {
+            let mut leader_watch = self.0.leader_watch.lock();
+            leader_watch.last_message_at = Some(Instant::now());
+            leader_watch.leader_is_candidate = false;
+            leader_watch.leaderless_since = None;
+            leader_watch.refusal
+        };
+        if refusal.is_some_and(|refusal| refusal == Refusal::now(&self.0.journal, leader)) {
+            return Err(Refusal::error());
+        }
+        Ok(())
+    }
+
+    /// The replica, if it runs, has joined, follows `leader` and has a log that `fits`. A request then needs no wait before its step.
+    pub(super) fn follower_of(
+        self,
+        leader: LeaderId,
+        fits: impl FnOnce(&Replica) -> bool,
+    ) -> Option<Arc<ReplicaHandle>> {
+        let replica = self.0.replica()?;
+        let is_ordinary = replica.look(|it| it.follows(leader) && fits(it))
+            && !self.0.is_joining()
+            && self.note_leader(leader).is_ok();
+        is_ordinary.then_some(replica)
+    }
+
+    /// A commit index from a list. False if it needs a request of its own.
+    pub(crate) fn commit(self, committed: Position) -> bool {
+        let replica = self.follower_of(LeaderId::of(committed), |_| true);
+        replica.is_some_and(|replica| {
+            let taken = replica.try_change(|it| Ok(it.commit_through(committed)));
+            taken.unwrap_or(false)
+        })
     }
 
     /// Like [`Self::answer`], for a request of `leader` that may contradict the log.
@@ -95,15 +146,7 @@ impl Receiver<'_> {
         }
         let journal = &self.0.journal;
         let leader = request.leader;
-        let refusal = {
-            let mut leader_watch = self.0.leader_watch.lock();
-            leader_watch.leader_is_candidate = false;
-            leader_watch.leaderless_since = None;
-            leader_watch.refusal
-        };
-        if refusal.is_some_and(|refusal| refusal == Refusal::now(journal, leader)) {
-            return Err(Refusal::error());
-        }
+        self.note_leader(leader)?;
         // Only a repeated request has entries that the log has already.
         let log_end = journal.with(LogState::next_index).unwrap_or(0);
         if let Some(sent) = request.last_header_before(log_end)

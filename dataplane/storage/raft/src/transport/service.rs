@@ -13,18 +13,13 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::batch::{Batch, Directory};
 use super::messages::{self, AppendEntries, InstallSnapshot, RequestVote, Transfer};
 use super::receive::PreVoted;
 use crate::proto::raft_service_server::{RaftService, RaftServiceServer};
 use crate::proto::request::Call;
 use crate::proto::response::Answer;
 use crate::{Group, Peers, proto as pb};
-
-/// Finds the groups of this process.
-pub trait Directory: Send + Sync {
-    /// `None` if this process has no replica of `shard`.
-    fn group(&self, shard: ShardUid) -> Option<Arc<Group>>;
-}
 
 pub struct RaftServer {
     peers: Arc<Peers>,
@@ -68,17 +63,52 @@ impl RaftService for RaftServer {
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let peers = self.peers.clone();
         let directory = self.directory.clone();
-        let received = received(peers.clone(), requests.into_inner())
-            .take_until(self.shutdown.clone().cancelled_owned());
-        let answers = respond_to(Box::pin(received), move |request: pb::Request| {
+        let jobs = received(peers.clone(), requests.into_inner())
+            .take_until(self.shutdown.clone().cancelled_owned())
+            .map_ok({
+                let node = peers.node();
+                let directory = directory.clone();
+                move |requests| jobs_of(requests, node, &*directory)
+            });
+        let answers = respond_to(Box::pin(jobs), move |job| {
             let peers = peers.clone();
             let directory = directory.clone();
-            async move { answer(&peers, &*directory, request).await }
+            async move {
+                match job {
+                    Job::Batch(batch) => batch.finish().await,
+                    Job::Alone(request) => vec![answer(&peers, &*directory, request).await],
+                }
+            }
         });
-        Ok(Response::new(Box::pin(
-            answers.map_ok(|responses| pb::Responses { responses }),
-        )))
+        Ok(Response::new(Box::pin(answers.map_ok(|of_jobs| {
+            let responses = of_jobs.into_iter().flatten().collect();
+            pb::Responses { responses }
+        }))))
     }
+}
+
+/// What is left to do for some requests of a message.
+enum Job {
+    Batch(Batch),
+    Alone(pb::Request),
+}
+
+/// Handles the ordinary ones of `requests` at once. This process has the disk `node`.
+fn jobs_of(requests: Vec<pb::Request>, node: u64, directory: &dyn Directory) -> Vec<Job> {
+    let mut batch = Batch::default();
+    let mut jobs = Vec::new();
+    for request in requests {
+        let left = if request.to == node {
+            batch.add(directory, request)
+        } else {
+            Some(request)
+        };
+        jobs.extend(left.map(Job::Alone));
+    }
+    if !batch.is_empty() {
+        jobs.push(Job::Batch(batch));
+    }
+    jobs
 }
 
 /// The requests of one process. Each one also ends the silence of that process, after its first ping has named its pod.
@@ -145,8 +175,10 @@ async fn replica_answer(
         Call::AppendEntries(request) => {
             let created_at = request.created_ms.map(Timestamp::from_millis);
             let request = AppendEntries::from_proto(shard, request).map_err(text)?;
-            let answer = group.receiver().append_entries(request, created_at).await;
-            Ok(Answer::Appended(answer.map_err(text)?.to_proto()))
+            let receiver = group.receiver();
+            let answer = receiver.append_entries(request, created_at).await;
+            let answer = answer.map_err(text)?.to_proto(receiver.readers());
+            Ok(Answer::Appended(answer))
         }
         // Boxed, so that the future for entries is small.
         other => Box::pin(rare_answer(&group, shard, other)).await,
@@ -202,7 +234,9 @@ async fn rare_answer(group: &Group, shard: ShardUid, call: Call) -> Result<Answe
             let synced = crate::sync::here(group.journal(), request.end_index).await;
             synced.map(|()| Answer::Synced(pb::Synced {})).map_err(text)
         }
-        Call::AppendEntries(_) | Call::Ping(_) => Err("unexpected request".to_owned()),
+        Call::AppendEntries(_) | Call::CommitIndexes(_) | Call::Ping(_) => {
+            Err("unexpected request".to_owned())
+        }
     }
 }
 

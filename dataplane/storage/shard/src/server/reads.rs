@@ -20,7 +20,7 @@ use crate::local::shards::{self, ServedShards};
 use crate::local::slots::Slot;
 use crate::read::past_trimmed;
 
-/// A healthy follower learns of a commit within 400 ms, and usually within a few.
+/// A healthy follower learns of a commit within a few milliseconds, or within 100 before its first read, plus half a round trip.
 const LEADER_END_WAIT_MAX: Duration = Duration::from_millis(500);
 /// Leaves room for the other fields of a response.
 const BATCH_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (64 << 10);

@@ -1,20 +1,18 @@
 //! Appends the records of one put to the shards of this process, in one pass: first the limits, then the logs, then the
 //! counters.
 //!
-//! All appends reach their shards before the first is awaited, so they share a write and a message to each peer.
+//! All appends reach their shards at once, so they share a write, a message to each peer, and one wake-up of the caller.
 
 use std::collections::HashSet;
-use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::Poll;
 
 use anabranch_domain::{Record, Timestamp};
 use anabranch_shard_api::{Append, AppendError, AppendResult, Appended, Attempt, Retry};
-use tokio::task::coop::unconstrained;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{ServedShards, is_closed, may_lead};
 use crate::ShardHandle;
+use crate::append::reply::Replies;
 use crate::load::sketches::SampledSketch;
 use crate::local::slots::Slot;
 
@@ -32,6 +30,17 @@ pub(crate) enum IfThrottled {
     AppendNothing,
 }
 
+/// An append that has gone to its shard.
+struct Started {
+    /// Among the appends of the put.
+    index: usize,
+    slot: Arc<Slot>,
+    handle: Arc<ShardHandle>,
+    attempt: Attempt,
+    records: u64,
+    bytes: u64,
+}
+
 impl ServedShards {
     /// Appends the records that are within the write limits. Returns one result for each append. Those that are not complete at
     /// the `deadline` continue, and have an unknown outcome.
@@ -43,93 +52,70 @@ impl ServedShards {
     ) -> Vec<AppendResult> {
         let now = self.clock.now();
         let mut results: Vec<AppendResult> = Vec::with_capacity(appends.len());
-        let mut running = Vec::with_capacity(appends.len());
-        let mut appends = appends.into_iter();
-        let all = poll_fn(|context| {
-            let is_woken = !results.is_empty();
-            for mut part in appends.by_ref() {
-                let handle = part.slot.handle(&self.registry);
-                let throttled = match part.attempt {
-                    Attempt::First => self.throttle(&part.slot, &handle, &mut part.append, now),
-                    Attempt::Repeated => Vec::new(),
-                };
-                let is_withheld =
-                    if_throttled == IfThrottled::AppendNothing && !throttled.is_empty();
-                let mut outcome = None;
-                if !part.append.records.is_empty() && !is_withheld {
-                    let mut append = Box::pin(self.append_admitted(part, handle));
-                    match append.as_mut().poll(context) {
-                        Poll::Ready(ready) => outcome = Some(ready),
-                        Poll::Pending => running.push((results.len(), append)),
-                    }
-                }
-                results.push(AppendResult { throttled, outcome });
-            }
-            // Each wake-up polls all: an append that waits to be batched holds up the other appends of its shard.
-            if is_woken {
-                running.retain_mut(|(index, append)| {
-                    let Poll::Ready(outcome) = append.as_mut().poll(context) else {
-                        return true;
-                    };
-                    results[*index].outcome = Some(outcome);
-                    false
+        let mut started = Vec::with_capacity(appends.len());
+        let replies = Replies::new(appends.len());
+        for (index, mut part) in appends.into_iter().enumerate() {
+            let handle = part.slot.handle(&self.registry);
+            let throttled = match part.attempt {
+                Attempt::First => self.throttle(&part.slot, &handle, &mut part.append, now),
+                Attempt::Repeated => Vec::new(),
+            };
+            let is_withheld = if_throttled == IfThrottled::AppendNothing && !throttled.is_empty();
+            if !part.append.records.is_empty() && !is_withheld {
+                let records = part.append.records.len() as u64;
+                let bytes: usize = part.append.records.iter().map(Record::counted_len).sum();
+                handle.start_append(part.append, replies.reply(index));
+                started.push(Started {
+                    index,
+                    slot: part.slot,
+                    handle,
+                    attempt: part.attempt,
+                    records,
+                    bytes: bytes as u64,
                 });
             }
-            if running.is_empty() {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        });
-        // Under Tokio's cooperative scheduling, the poll at the deadline would see only 128 results.
-        match deadline {
-            Some(deadline) => timeout_at(deadline, unconstrained(all))
-                .await
-                .unwrap_or_default(),
-            None => unconstrained(all).await,
+            results.push(AppendResult {
+                throttled,
+                outcome: None,
+            });
         }
-        for (index, _) in running {
-            let text = "the append did not complete within the caller's time limit";
-            results[index].outcome = Some(Err(AppendError::OutcomeUnknown(text.to_owned())));
+
+        let mut outcomes = replies.results(deadline).await;
+        for append in started {
+            let outcome = outcomes[append.index].take();
+            if let Some(outcome) = &outcome {
+                self.count(&append, outcome);
+            }
+            results[append.index].outcome = Some(outcome.unwrap_or_else(|| {
+                let text = "the append did not complete within the caller's time limit";
+                Err(AppendError::OutcomeUnknown(text.to_owned()))
+            }));
         }
         results
     }
 
-    /// Appends the records that [`Self::throttle`] has left.
-    async fn append_admitted(
-        &self,
-        SlotAppend {
-            slot,
-            append,
-            attempt,
-        }: SlotAppend,
-        handle: Arc<ShardHandle>,
-    ) -> Result<Appended, AppendError> {
-        let bytes: usize = append.records.iter().map(Record::counted_len).sum();
-        let bytes = bytes as u64;
-        let records = append.records.len() as u64;
-        let outcome = handle.append(append).await;
-        match &outcome {
+    fn count(&self, append: &Started, outcome: &Result<Appended, AppendError>) {
+        let slot = &append.slot;
+        match outcome {
             Ok(_) => {
                 let counters = slot.counters(&self.metrics);
-                counters.incoming_bytes.inc_by(bytes);
-                counters.incoming_records.inc_by(records);
+                counters.incoming_bytes.inc_by(append.bytes);
+                counters.incoming_records.inc_by(append.records);
             }
             // The gateway sends these records again, and they must count only once.
-            Err(error) if attempt == Attempt::First && error.retry() == Retry::Later => {
+            Err(error) if append.attempt == Attempt::First && error.retry() == Retry::Later => {
                 let now = self.clock.now();
-                let may_lead = may_lead(&handle);
+                let may_lead = may_lead(&append.handle);
                 let mut state = slot.state.lock();
                 let limiters = state.limiters(&self.throttles, slot.shard.uid, now);
-                limiters.write.give_back(records, bytes);
+                limiters.write.give_back(append.records, append.bytes);
                 let limits = limiters.limits;
                 if may_lead {
-                    state.meter(&limits).postpone(records, now);
+                    state.meter(&limits).postpone(append.records, now);
                 }
             }
             Err(_) => {}
         }
-        outcome
     }
 
     /// Removes the records that exceed the shard's write limit, and the later ones with their partition keys. Returns

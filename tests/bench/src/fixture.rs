@@ -35,6 +35,7 @@ impl<'a> Filler<'a> {
             producers: 4,
             batch: Some(FILL_BATCH_RECORDS),
             rate: None,
+            calls_per_second: None,
             has_sdk_headers: true,
             payload: Payload::new(0, run.record_size),
         };

@@ -8,6 +8,7 @@
 // clap prints these doc comments as `--help`, and a terminal does not render backticks.
 #![allow(clippy::doc_markdown)]
 
+mod call_schedule;
 mod calls;
 mod consumers;
 mod disk;

@@ -14,6 +14,7 @@ use clap::Args;
 use serde_json::json;
 
 use super::RunArgs;
+use crate::call_schedule::CallSchedule;
 use crate::calls::{Calls, SdkHeaders};
 use crate::consumers::{Consumers, Delivery};
 use crate::fixture::{create_stream, delete_stream};
@@ -46,6 +47,10 @@ pub(crate) struct PutRecordsArgs {
     /// full batches without a pause]
     #[arg(long, value_name = "RECORDS", value_parser = parse_rate())]
     rate: Option<u32>,
+
+    /// Send a fixed number of calls per second, each with a full batch. Latencies start when a call is due
+    #[arg(long, value_name = "CALLS", value_parser = parse_rate(), conflicts_with = "rate")]
+    calls_per_second: Option<u32>,
 
     /// Stop after this number of calls instead of after --duration
     #[arg(long, value_name = "CALLS")]
@@ -82,6 +87,10 @@ pub(crate) struct PutRecordArgs {
     /// Number of producers, each with one call at a time
     #[arg(long, value_name = "COUNT", default_value_t = 1)]
     producers: usize,
+
+    /// Send a fixed number of calls per second. Latencies start when a call is due [default: no pause between calls]
+    #[arg(long, value_name = "CALLS", value_parser = parse_rate())]
+    calls_per_second: Option<u32>,
 
     /// Stop after this number of calls instead of after --duration
     #[arg(long, value_name = "CALLS")]
@@ -120,6 +129,8 @@ pub(crate) struct Writes<'a> {
     pub batch: Option<u64>,
     /// Records per second of all producers. `None` writes as fast as possible.
     pub rate: Option<u32>,
+    /// Calls with full batches of all producers, instead of `rate`.
+    pub calls_per_second: Option<u32>,
     pub has_sdk_headers: bool,
     pub payload: Payload,
 }
@@ -138,6 +149,7 @@ pub(crate) fn put_records(mut args: PutRecordsArgs) -> Result<Outcome, Failure> 
         producers: args.producers,
         batch: Some(args.batch),
         rate: args.rate,
+        calls_per_second: args.calls_per_second,
         payload,
         has_sdk_headers: !args.no_sdk_headers,
     };
@@ -157,6 +169,7 @@ pub(crate) fn put_record(args: &PutRecordArgs) -> Result<Outcome, Failure> {
         producers: args.producers,
         batch: None,
         rate: None,
+        calls_per_second: args.calls_per_second,
         payload: Payload::new(0, args.run.record_size),
         has_sdk_headers: !args.no_sdk_headers,
     };
@@ -184,6 +197,7 @@ impl Writes<'_> {
             ("producers", json!(self.producers)),
             ("batch", json!(self.batch.unwrap_or(1))),
             ("rate", json!(self.rate)),
+            ("callsPerSecond", json!(self.calls_per_second)),
             ("recordBytes", json!(self.run.record_size)),
             ("shards", json!(self.run.shards)),
             ("sdkHeaders", json!(self.has_sdk_headers)),
@@ -230,6 +244,9 @@ impl Writes<'_> {
         window: &'a Window,
     ) -> Result<Measured, Failure> {
         let queue = self.rate.map(RecordQueue::new).map(Arc::new);
+        let schedule = self
+            .calls_per_second
+            .map(|rate| Arc::new(CallSchedule::new(rate, Instant::now())));
         run_workers(
             window,
             self.run.threads,
@@ -237,9 +254,12 @@ impl Writes<'_> {
             self.run.server_pid,
             move |_, tally| {
                 let queue = queue.clone();
+                let schedule = schedule.clone();
                 Box::pin(async move {
                     let queue = queue.as_deref();
-                    self.produce(target, calls, queue, window, &tally).await;
+                    let schedule = schedule.as_deref();
+                    self.produce(target, calls, queue, schedule, window, &tally)
+                        .await;
                 })
             },
         )
@@ -298,6 +318,7 @@ impl Writes<'_> {
         target: &Target,
         calls: &[Calls],
         queue: Option<&RecordQueue>,
+        schedule: Option<&CallSchedule>,
         window: &Window,
         tally: &RefCell<Tally>,
     ) {
@@ -317,12 +338,19 @@ impl Writes<'_> {
                     }
                 },
             };
+            let call_due = schedule.map(CallSchedule::take);
+            if let Some(due) = call_due {
+                if due > window.ends() {
+                    break;
+                }
+                tokio::time::sleep_until(due.into()).await;
+            }
             let batch = match queue {
                 Some(queue) => Some(queue.take(&sizes).await),
                 None => None,
             };
             let size_index = batch.as_ref().map_or(0, |batch| batch.size_index);
-            let started = [Instant::now()];
+            let started = [call_due.unwrap_or_else(Instant::now)];
             let body = calls[size_index].next(target, &mut head);
             if let Some(headers) = &mut sdk_headers {
                 headers.add_to(&mut head);

@@ -36,6 +36,7 @@ import org.apache.kafka.common.serialization.ByteBufferDeserializer;
  * Each result is a line of JSON, and the line `done`.
  *
  *   batches               as many records as are taken
+ *   calls RATE RECORDS    so many batches of so many records a second; all of them count, so no load precedes the measurement
  *   singles CALLERS       each caller waits for the acknowledgement of one record
  *   paced RATE LINGER     so many records a second; a latency ends with the acknowledgement
  *   fan-out RATE LINGER   the same; a latency ends when a consumer has the record
@@ -95,6 +96,7 @@ public final class Keyed {
                     run.startClock();
                     run.sendBatches(batch, Long.MAX_VALUE);
                 }
+                case "calls" -> run.sendCalls(Integer.parseInt(words[5]), Integer.parseInt(words[6]));
                 case "singles" -> run.sendSingles(Integer.parseInt(words[5]));
                 case "paced" -> run.sendAtRate(Integer.parseInt(words[5]), Integer.parseInt(words[6]), due -> run.count(due, 1));
                 case "fan-out" -> run.sendToConsumer(Integer.parseInt(words[5]), Integer.parseInt(words[6]));
@@ -161,17 +163,39 @@ public final class Keyed {
         Callable<Void> producer = () -> {
             var client = client(numbers.getAndIncrement(), 1000, batchBytes(records));
             for (long call = 0; call < callsOfEach && System.nanoTime() < to; call++) {
-                long begun = System.nanoTime();
-                var taken = new LongAdder();
-                for (int sent = 0; sent < records; sent++) {
-                    client.send(record(), (result, failure) -> (failure == null ? taken : failed).increment());
-                }
-                client.flush();
-                count(begun, taken.sum());
+                sendBatch(client, records, System.nanoTime());
             }
             return null;
         };
         inThreads(PRODUCERS, producer);
+    }
+
+    /** Like `sendBatches`, on the schedule of `anabranch-bench --calls-per-second`. A latency starts when its call is due. */
+    private void sendCalls(int rate, int records) throws Exception {
+        var numbers = new AtomicInteger();
+        var calls = new AtomicInteger();
+        from = System.nanoTime();
+        inThreads(PRODUCERS, () -> {
+            var client = client(numbers.getAndIncrement(), 1000, batchBytes(records));
+            for (long call = calls.incrementAndGet(); call <= seconds * rate; call = calls.incrementAndGet()) {
+                long due = from + call * SECOND / rate;
+                while (System.nanoTime() < due) {
+                    LockSupport.parkNanos(due - System.nanoTime());
+                }
+                sendBatch(client, records, due);
+            }
+            return null;
+        });
+        to = System.nanoTime();
+    }
+
+    private void sendBatch(KafkaProducer<byte[], byte[]> client, int records, long begun) {
+        var taken = new LongAdder();
+        for (int sent = 0; sent < records; sent++) {
+            client.send(record(), (result, failure) -> (failure == null ? taken : failed).increment());
+        }
+        client.flush();
+        count(begun, taken.sum());
     }
 
     /** All callers share one client, as Kafka's documentation advises, and it waits for nothing before it sends. */

@@ -25,6 +25,7 @@ FIGURES: dict[str, Callable[[Turn], float]] = {
     "gateway, µs for a record": lambda turn: turn.gateway_micros,
     "pods, µs for a record": lambda turn: turn.pod_micros,
     TOTAL: lambda turn: turn.micros,
+    "packets for a record": lambda turn: turn.packets,
     "records/s": lambda turn: turn.records_per_second,
 }
 

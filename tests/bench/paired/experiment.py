@@ -2,7 +2,8 @@
 
 A pod keeps working after a load has ended: it regroups and compacts what it has written. So a turn lasts until the gateway and
 the pods are at rest again. That work then counts for the build that caused it, and does not slow the next turn.
-What idle processes use during that wait does not count, because the length of the wait is partly chance.
+What idle processes use during that wait does not count, because the length of the wait is partly chance. With a fixed
+number of calls a second, the processes are mostly idle during the load too, so their idle use is subtracted for the whole turn.
 
 Such work comes in large jobs, of which a turn has one more or one less by chance. Where the row allows it, all builds therefore
 get the same number of calls instead of the same time. Their logs grow alike, and their jobs fall into the same rounds.
@@ -25,7 +26,7 @@ from bench.comparison.warm_up import STEP, Speed, until_warm
 from bench.paired.builds import Build, apply_crds
 from bench.paired.row import Row
 from bench.replicated import testbed
-from bench.replicated.usage import cpu_seconds
+from bench.replicated.usage import cpu_seconds, sent_packets
 from harness.cluster import Cluster
 from harness.waiting import eventually
 
@@ -54,6 +55,7 @@ class Counters:
     gateway_seconds: float
     pod_seconds: float
     written_bytes: int
+    sent_packets: int
 
     def __sub__(self, earlier: Counters) -> Counters:
         return Counters(
@@ -61,6 +63,7 @@ class Counters:
             self.gateway_seconds - earlier.gateway_seconds,
             self.pod_seconds - earlier.pod_seconds,
             self.written_bytes - earlier.written_bytes,
+            self.sent_packets - earlier.sent_packets,
         )
 
     @property
@@ -78,6 +81,8 @@ class Turn:
 
     gateway_micros: float
     pod_micros: float
+    #: What the gateway and the pods send for a record, less what they send when idle.
+    packets: float
     records_per_second: float
     used: Counters
 
@@ -118,7 +123,8 @@ class Side:
         try:
             gateway_seconds = sum(map(cpu_seconds, self.gateway_pids))
             pod_seconds = sum(map(cpu_seconds, self.pod_pids))
-            return Counters(time.monotonic(), gateway_seconds, pod_seconds, sum(map(written_bytes, self.pod_pids)))
+            packets = sum(map(sent_packets, (*self.gateway_pids, *self.pod_pids)))
+            return Counters(time.monotonic(), gateway_seconds, pod_seconds, sum(map(written_bytes, self.pod_pids)), packets)
         except OSError as error:
             raise RuntimeError(f"a process of {self.title} has ended") from error
 
@@ -178,15 +184,18 @@ class Experiment:
         at_rest = side.until_at_rest(self.rest_cores_max)
         used = at_rest - before
         idle = self._idle[side]
-        idle_periods = (at_rest.seconds - load_end) / idle.seconds
+        idle_seconds = used.seconds if self._row.calls_per_second else at_rest.seconds - load_end
+        idle_periods = idle_seconds / idle.seconds
         gateway_micros = 1e6 * (used.gateway_seconds - idle_periods * idle.gateway_seconds) / report["records"]
         pod_micros = 1e6 * (used.pod_seconds - idle_periods * idle.pod_seconds) / report["records"]
-        return Turn(gateway_micros, pod_micros, runs.rate(report), used)
+        packets = (used.sent_packets - used.seconds / idle.seconds * idle.sent_packets) / report["records"]
+        return Turn(gateway_micros, pod_micros, packets, runs.rate(report), used)
 
     def _run(self, side: Side, seconds: int) -> dict:
         flags = list(self._row.flags)
         if self._row.is_counted:
-            flags += ["--count", str(max(1, round(self._calls_per_second * seconds)))]
+            calls_per_second = self._row.calls_per_second or self._calls_per_second
+            flags += ["--count", str(max(1, round(calls_per_second * seconds)))]
         if self._row.workload == "get-records":
             flags += ["--fill", "0"]
         return side.run(seconds, *flags)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import itertools
 import shlex
 from dataclasses import dataclass
 
@@ -12,6 +13,7 @@ PUTS = ("put-records", "put-record")
 #: Flags of `anabranch-bench` that are passed on as they are.
 LOAD_FLAGS = {
     "rate": "records a second (default: as fast as possible)",
+    "calls-per-second": "calls with full batches, instead of --rate",
     "batch": "records in a call, at most",
     "producers": "concurrent calls",
     "consumers": "poll or subscribe beside put-records; their number for get-records and subscribe",
@@ -36,7 +38,7 @@ class Row:
         row.add_argument("--replicas", type=positive, default=3, help="default: 3")
         row.add_argument("--pods", type=positive, help="shard pods (default: one for each replica)")
         for name, meaning in LOAD_FLAGS.items():
-            row.add_argument(f"--{name}", help=meaning)
+            row.add_argument(f"--{name}", dest=name, help=meaning)
         row.add_argument("--flags", type=shlex.split, default=[], help="more flags of the load: --flags='--codec cbor'")
 
     @classmethod
@@ -48,6 +50,12 @@ class Row:
     def is_counted(self) -> bool:
         """Whether a number of calls can end a run. A rate varies their size, and consumers need a duration."""
         return self.workload in PUTS and not {"--rate", "--consumers"} & {flag.partition("=")[0] for flag in self.flags}
+
+    @property
+    def calls_per_second(self) -> int | None:
+        """None if the flags do not fix it."""
+        words = [word for flag in self.flags for word in flag.split("=", 1)]
+        return next((int(value) for name, value in itertools.pairwise(words) if name == "--calls-per-second"), None)
 
     def __str__(self) -> str:
         load = " ".join((self.workload, *self.flags))

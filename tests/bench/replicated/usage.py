@@ -1,12 +1,13 @@
-"""CPU time and memory of several processes during a measurement."""
+"""CPU time, memory, packets and context switches of several processes during a measurement."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from bench.comparison.runs import Runs, take_turns
@@ -20,6 +21,31 @@ def cpu_seconds(pid: int) -> float:
     """The CPU time of all threads of a process, to the nanosecond. /proc rounds it down to 10 ms."""
     # Python lacks clock_getcpuclockid(3). This is the number that it returns on Linux.
     return time.clock_gettime((~pid << 3) | 2)
+
+
+def sent_packets(pid: int) -> int:
+    """Of the whole network namespace of a process, which is its pod. A large TCP segment counts once, before it is divided."""
+    return parse_sent_packets(Path(f"/proc/{pid}/net/dev").read_text())
+
+
+def parse_sent_packets(devices: str) -> int:
+    interfaces = (line.partition(":") for line in devices.splitlines()[2:])
+    # Eight counters of received traffic and the sent bytes come first.
+    return sum(int(counters.split()[9]) for name, _, counters in interfaces if name.strip() != "lo")
+
+
+def context_switches(pids: Iterable[int]) -> dict[Path, int]:
+    """By thread, because a sum would fall when a thread ends."""
+    found = {}
+    for pid in pids:
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(OSError):
+                found[thread] = parse_context_switches((thread / "status").read_text(errors="replace"))
+    return found
+
+
+def parse_context_switches(status: str) -> int:
+    return sum(int(line.split()[1]) for line in status.splitlines() if "voluntary_ctxt_switches:" in line)
 
 
 class Usage:

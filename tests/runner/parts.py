@@ -433,7 +433,7 @@ PARTS = (
     check(
         "bench-tools",
         10,
-        "tools/setup/pytest.sh 0 bench/page bench/paired bench/perf",
+        "tools/setup/pytest.sh 0 bench/page bench/paired bench/perf bench/replicated",
         "tests/bench",
         "README.md",
         "docs/deploy",

@@ -91,13 +91,22 @@ def compiler_share(steps: list[Step]) -> float:
     return sum(it.compiler_ticks for it in steps) / max(1, sum(it.jvm_ticks for it in steps))
 
 
-def until_warm(run_step: Callable[[], Speed]) -> WarmUp:
+def all_jvms() -> JvmTicks:
+    return JvmTicks.now()
+
+
+def no_jvms() -> JvmTicks:
+    """For a load in which no JVM takes part, while those of another system are running."""
+    return JvmTicks({}, {})
+
+
+def until_warm(run_step: Callable[[], Speed], jvms: Callable[[], JvmTicks] = all_jvms) -> WarmUp:
     begun = time.monotonic()
     steps: list[Step] = []
     while not is_warm(steps) and time.monotonic() - begun < SECONDS_MAX:
-        before = JvmTicks.now()
+        before = jvms()
         speed = run_step()
-        after = JvmTicks.now()
+        after = jvms()
         steps.append(Step(speed, growth(before.processes, after.processes), growth(before.compilers, after.compilers)))
     warm_up = WarmUp(time.monotonic() - begun, is_warm(steps))
     rates = (f"{it.speed.rate:,.0f}" + (f" ({compiler_share([it]):.0%} JIT)" if it.jvm_ticks else "") for it in steps)
@@ -108,17 +117,23 @@ def until_warm(run_step: Callable[[], Speed]) -> WarmUp:
 class WarmLoad:
     """Each call is one measured run. The first call warms the load up, and each report says how that ended."""
 
-    def __init__(self, load: Load, seconds: int) -> None:
+    def __init__(self, load: Load, seconds: int, jvms: Callable[[], JvmTicks] = all_jvms) -> None:
         self._load = load
+        self._jvms = jvms
         self._timing = Timing(seconds)
         self._warm_up: WarmUp | None = None
 
-    def __call__(self) -> dict:
+    def warm_up(self) -> WarmUp:
+        """Runs the load only the first time."""
         if self._warm_up is None:
             # The first run can install and start a server, so its time does not count.
             self._load(STEP)
-            self._warm_up = until_warm(self._step)
-        return self._load(self._timing) | {"warmUpSeconds": self._warm_up.seconds, "isWarm": self._warm_up.is_complete}
+            self._warm_up = until_warm(self._step, self._jvms)
+        return self._warm_up
+
+    def __call__(self) -> dict:
+        warm_up = self.warm_up()
+        return self._load(self._timing) | {"warmUpSeconds": warm_up.seconds, "isWarm": warm_up.is_complete}
 
     def _step(self) -> Speed:
         report = self._load(STEP)

@@ -17,7 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from botocore.exceptions import ClientError
@@ -27,8 +27,8 @@ from bench.cold import work as cold
 from bench.cold.kafka import brokers
 from bench.cold.method import measure_all
 from bench.comparison import selection
-from bench.replicated import aims, anabranch, growth, kafka, many_shards, nats, resharding, single, testbed, zones
-from bench.replicated.work import KAFKA, LONG_ROWS, NATS, ROWS, SINGLE, Figure, Plan, table
+from bench.replicated import aims, anabranch, growth, kafka, many_shards, nats, ordinary_day, resharding, single, testbed, zones
+from bench.replicated.work import KAFKA, LONG_ROWS, NATS, ORDINARY_DAY, ROWS, SINGLE, Figure, Plan, table
 from e2e.installation import CHART, target_dir
 
 SUBJECTS = (*anabranch.SUBJECTS, "single", "nats", "kafka")
@@ -70,6 +70,8 @@ def parse() -> argparse.Namespace:
     chosen = parser.parse_args()
     if unknown := set(chosen.only) - {*SUBJECTS, *ALL_ROWS}:
         parser.error(f"no system or row is called {', '.join(sorted(unknown))}")
+    if ORDINARY_DAY in chosen.only and set(chosen.only) & set(SUBJECTS) and "anabranch" not in chosen.only:
+        parser.error(f"in the row {ORDINARY_DAY}, Kafka takes turns with Anabranch: add anabranch to --only")
     return chosen
 
 
@@ -105,8 +107,11 @@ def main() -> int:
                 ours, report.at_rest = anabranch.measure(bed.installation, titles, chosen.seconds, chosen.idle_shards)
                 report.basic = ours | report.basic
             for row, shards in steps:
-                result = attempt(f"{row}, {shards} shards", MEASUREMENTS[row], bed, shards, plan)
-                report.add("anabranch", row, shards, result)
+                if row == ORDINARY_DAY:
+                    measure_ordinary_day(report, bed, systems, shards, plan)
+                else:
+                    result = attempt(f"{row}, {shards} shards", MEASUREMENTS[row], bed, shards, plan)
+                    report.add("anabranch", row, shards, result)
             if has_cold_row:
                 report.cold["anabranch"] = pods.measure(bed, cold.Work.all(chosen))
                 report.write()
@@ -159,6 +164,14 @@ def measure_peers(report: Report, systems: list[str], rows: list[str], plan: Pla
             with scratch_folder() as scratch:
                 report.add(system, "put-record", shards, attempt(f"{system}, put-record", measure, scratch, shards, plan))
     report.write()
+
+
+def measure_ordinary_day(report: Report, bed: testbed.Testbed, systems: Sequence[str], shards: int, plan: Plan) -> None:
+    with scratch_folder() as scratch, contextlib.closing(kafka.Client(CACHE, scratch)) as client:
+        peer = client if "kafka" in systems else None
+        found = attempt(f"{ORDINARY_DAY}, {shards} shards", ordinary_day.measure, bed, peer, shards, plan)
+        for system, result in ({"anabranch": found} if "failed" in found else found).items():
+            report.add(system, ORDINARY_DAY, shards, result)
 
 
 @contextlib.contextmanager

@@ -8,10 +8,9 @@ from bench.comparison import runs, shard_aims
 from bench.comparison.aims import Row
 from bench.comparison.runs import ONLY, troubles
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Aim
-from bench.replicated import zone_aims
-from bench.replicated.work import GROWTH_SECONDS, GROWTH_SHARE, KAFKA, NATS, PACE, PLAIN, SINGLE
+from bench.replicated import day_costs, zone_aims
+from bench.replicated.work import GROWTH_SECONDS, GROWTH_SHARE, KAFKA, KAFKA_TITLE, NATS, ORDINARY_DAY, PACE, PLAIN, SINGLE
 
-KAFKA_TITLE = "Kafka without fsync"
 NATS_TITLE = "NATS JetStream with fsync"
 #: Times the rate of Kafka, by shard count.
 FACTORS = {4: 3, 80: 3, 800: 3}
@@ -184,6 +183,7 @@ JUDGES: dict[str, shard_aims.Judge] = {
     "paced": paced,
     "fan-out": fan_out,
     "backlog": backlog,
+    ORDINARY_DAY: day_costs.judge,
     "consumers": shard_aims.consumers,
     "memory": memory,
     "create": create,

@@ -171,6 +171,16 @@ class Client:
     def close(self) -> None:
         self._running.close()
 
+    @property
+    def broker_pids(self) -> list[int]:
+        """Empty until the first run."""
+        return [pid for name, pid in self._pids.items() if name != "client"]
+
+    def replace_topic(self) -> None:
+        """The next run of puts deletes the topic, and creates an empty one."""
+        self._topic_number += 1
+        self._topic_records = 0
+
     def measure(self, row: str, partitions: int, plan: Plan) -> dict:
         found = repeat({load: functools.partial(self.run, load, partitions) for load in ROWS[row]}, plan)
         sound = [reports for reports in found.values() if all(rate(it) and not it["errors"] for it in reports)]
@@ -179,8 +189,7 @@ class Client:
     def run(self, load: str, partitions: int, timing: Timing) -> dict:
         self._generator = self._generator or self._start()
         if timing == STEP and self._topic_records > TOPIC_RECORDS_MAX:
-            self._topic_number += 1
-            self._topic_records = 0
+            self.replace_topic()
         is_backlog = load in ROWS["backlog"]
         topic = f"backlog-{partitions}" if is_backlog else f"keyed-{partitions}-{self._topic_number}"
         with Usage(self._pids) as usage:

@@ -150,6 +150,14 @@ class Testbed:
             pass
         return report
 
+    def run_unwatched(self, workload: str, stream: str, shards: int, seconds: int, *flags: str) -> dict:
+        """Only the generator's report, for flags that end the run after about `seconds`. No kubectl lengthens the call."""
+        command = self._command(workload, stream, shards, *flags)
+        done = subprocess.run(command, env=os.environ | self.env, capture_output=True, text=True, timeout=seconds + 120)
+        if not done.stdout.strip():
+            raise RuntimeError(done.stderr.strip())
+        return json.loads(done.stdout)
+
     def put(self, stream: str, shards: int, seconds: int, *flags: str, warm_up: int = 2) -> dict:
         return self.run("put-records", stream, shards, seconds, *flags, warm_up=warm_up)
 
@@ -157,10 +165,13 @@ class Testbed:
         """Load between `with` and its end, after which the dictionary is its report."""
         return self._load("put-records", stream, shards, "--duration", "2h", "--warmup", "0s", "--until-eof", *flags, seconds=0)
 
+    def _command(self, workload: str, stream: str, shards: int, *flags: str) -> list[str]:
+        command = [f"{binary()}-bench", workload, "--output", "json", "--endpoint-url", self.url, "--keep"]
+        return [*command, "--stream", stream, "--shards", str(shards), *flags]
+
     @contextlib.contextmanager
     def _load(self, workload: str, stream: str, shards: int, *flags: str, seconds: int) -> Iterator[dict]:
-        command = [f"{binary()}-bench", workload, "--output", "json", "--endpoint-url", self.url, "--keep"]
-        command += ["--stream", stream, "--shards", str(shards), *flags]
+        command = self._command(workload, stream, shards, *flags)
         since, restarts = datetime.datetime.now(datetime.timezone.utc), self._restarts(stream)
         report: dict = {}
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)

@@ -24,6 +24,7 @@ FULL_MEMORY_SECONDS = 1800
 SINGLE = "single server"
 NATS = "NATS"
 KAFKA = "Kafka"
+KAFKA_TITLE = "Kafka without fsync"
 
 SATURATED = "as many as are taken: 4 producers, 500 records of each under way"
 PACED = f"{PACE:,} records/s from 4 producers"
@@ -32,6 +33,8 @@ MANY = "32 at a time"
 WORK = (SATURATED, PACED, ONE, MANY)
 
 
+#: The row in which Anabranch and Kafka take turns.
+ORDINARY_DAY = "ordinary-day"
 #: The rows with many shards, and the shard counts that their aims name. Rows that can share a stream follow each other.
 ROWS = {
     "put-record": (4,),
@@ -41,6 +44,7 @@ ROWS = {
     "fan-out": (80,),
     "backlog": (80,),
     "zones": (80,),
+    ORDINARY_DAY: (120,),
     "consumers": (800,),
     "reshard": (800,),
     "burst": (100,),

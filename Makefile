@@ -139,7 +139,7 @@ bench-page: ## Measure, and write the performance page and the figures that othe
 ifndef REPORTS
 	@rm -rf $(PAGE_REPORTS)
 	@$(MAKE) bench ARGS="--only anabranch,ferro,kafka,shards,put-record,get-records,subscribe,resources,cold-backlog $(PAGE_FLAGS)"
-	@$(MAKE) bench-replicated ARGS="--only put-record,shards,paced,fan-out,backlog,zones,cold-backlog,consumers,failover $(PAGE_FLAGS)"
+	@$(MAKE) bench-replicated ARGS="--only put-record,shards,paced,fan-out,backlog,zones,ordinary-day,cold-backlog,consumers,failover $(PAGE_FLAGS)"
 endif
 	@PYTHONPATH=tests "$$(tools/setup/python.sh tests/bench/requirements.txt)/bin/python" -m bench.page \
 		$(or $(REPORTS),$(PAGE_REPORTS)/*.json)

@@ -10,7 +10,8 @@ from bench.comparison import runs, shard_aims, warm_up
 from bench.comparison.runs import ONLY, Runs, Spread, number, troubles
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Quantity
 from bench.page.run import FERROKINESIS, SHARD_COUNTS, Report, Run
-from bench.replicated.work import BACKLOG_RECORDS, KAFKA, NATS, PACE, PLAIN, RECORD_BYTES
+from bench.replicated import day_costs
+from bench.replicated.work import BACKLOG_RECORDS, KAFKA, NATS, ORDINARY_DAY, PACE, PLAIN, RECORD_BYTES, ROWS
 
 LINE_WIDTH = 130
 
@@ -83,6 +84,7 @@ def page(template: str, run: Run) -> str:
         put_record=beside(replicated, NATS, PUT_RECORD),
         batches=beside(replicated, KAFKA, (*PUT_RECORDS, *STEADY, BACKLOG, PLAIN_BACKLOG)),
         backlog=f"{BACKLOG_RECORDS:,}",
+        ordinary_day=ordinary_day(replicated),
         consumers=consumers(replicated),
         failover=failover(replicated.result("failover", 1000)),
         disk_existing=number(disk_limit(run)),
@@ -137,6 +139,28 @@ def resources(single: Report) -> str:
         f"The idle server uses {empty:.0f} MiB of memory when it is empty, {shards:.0f} MiB with 1,000 shards that have records, "
         f"and {streams:.0f} MiB with 10,000 streams."
     )
+
+
+def ordinary_day(replicated: Report) -> str:
+    (shards,) = ROWS[ORDINARY_DAY]
+
+    def cpu_time(reports: Runs, calls: day_costs.Calls) -> str:
+        text = Spread.of(reports, day_costs.CPU.metric).text(day_costs.CPU.unit)
+        return text + shortfall(reports, calls.records_per_second) + troubles(reports)
+
+    body = []
+    for calls in day_costs.LOADS:
+        for pods in day_costs.POD_COUNTS:
+            ours = replicated.runs(ORDINARY_DAY, shards, calls.title(pods))
+            theirs = replicated.runs(ORDINARY_DAY, shards, calls.title(pods), KAFKA)
+            counts = (number(runs.median(ours, it.metric)) for it in (day_costs.PACKETS, day_costs.SWITCHES))
+            body.append([calls.title(pods), cpu_time(ours, calls), *counts, cpu_time(theirs, calls)])
+    text = (
+        f"The stream has {shards} shards. The figures are what the gateway and the shard pods use for one record, less their "
+        f"idle use. Kafka always has three brokers, and takes turns with Anabranch in runs of {ours[0]['plannedSeconds']} s."
+    )
+    header = ["Workload", "CPU time", "Packets sent", "Context switches", f"{replicated.at('versions', KAFKA)}: CPU time"]
+    return f"{paragraph(text)}\n\n{table(header, body)}"
 
 
 def consumers(replicated: Report) -> str:

@@ -8,8 +8,8 @@ from bench.cold import work
 from bench.comparison import shard_aims
 from bench.page import cold, pages, quotes
 from bench.page.run import IncompleteRunError, Run
-from bench.replicated import aims, growth
-from bench.replicated.work import PLAIN
+from bench.replicated import aims, day_costs, growth
+from bench.replicated.work import ORDINARY_DAY, PLAIN
 
 RATE = 20_000
 
@@ -40,6 +40,15 @@ def rows(rate, latency):
     return found | {row: {"80": {"runs": runs(RATE, latency)}} for row in ("paced", "fan-out")}
 
 
+def ordinary_day(micros: int) -> dict:
+    def of(calls: day_costs.Calls, pods: int) -> list[dict]:
+        costs = {"cpuMicros": micros * pods, "packets": 0.25, "switches": 1.5}
+        return runs(calls.records_per_second, plannedSeconds=4, **{day_costs.COSTS: costs})
+
+    loads = {calls.title(pods): of(calls, pods) for calls in day_costs.LOADS for pods in day_costs.POD_COUNTS}
+    return {ORDINARY_DAY: {"120": loads}}
+
+
 @pytest.fixture
 def single():
     synced = {"megabytesPerSecond": 204.8, "p50Ms": 0.1}
@@ -66,9 +75,9 @@ def replicated():
         "title": "Three replicas",
         "versions": {"NATS": "NATS 2", "Kafka": "Kafka 4"},
         "manyShards": {
-            "anabranch": ours,
+            "anabranch": ours | ordinary_day(10),
             "NATS": rows(5_000, 1.0),
-            "Kafka": rows(10_000, 8.0),
+            "Kafka": rows(10_000, 8.0) | ordinary_day(20),
             "single server": rows(40_000, 1.0),
         },
     }
@@ -85,6 +94,16 @@ def test_the_page_has_medians_with_their_spread_and_no_aims(single, replicated):
     assert "median of 3 runs of 3 s" in page
     assert "after 2.5 s" in " ".join(page.split())
     assert not re.search(r"\baims?\b|missed", page)
+
+
+def test_an_ordinary_day_has_the_runs_of_kafka_that_took_turns_with_each_pool(single: dict, replicated: dict) -> None:
+    replicated["manyShards"]["Kafka"][ORDINARY_DAY]["120"]["100 single puts a second, 3 pods"][0]["errors"] = {"failed": 2}
+    page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
+    assert "| 20 calls of 50 a second, 12 pods | 120 µs | 0.25 | 1.50 | 240 µs |" in page
+    assert "| 100 single puts a second, 3 pods | 30.0 µs | 0.25 | 1.50 | 60.0 µs; 2 × failed |" in page
+    del replicated["manyShards"]["Kafka"][ORDINARY_DAY]
+    with pytest.raises(IncompleteRunError, match="Kafka/ordinary-day/120"):
+        pages.texts(Run.of([single, replicated]))
 
 
 def test_each_headline_is_a_row_of_the_page(single, replicated):

@@ -8,7 +8,7 @@ use anabranch_domain::InitialState;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::quota::Limits;
 use anabranch_shard_api::{AppendError, ReadFrom, ReplicaSelector, ShardClient as _};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::TierTarget;
 use super::tier_test::{DOWN, SETTINGS};
@@ -22,6 +22,18 @@ async fn tiered() -> (Cluster, Shard, Arc<MemoryBackend>) {
     let shard = replicated(&cluster).await;
     let backend = MemoryBackend::new();
     cluster.append_with_retries(&shard, "a", 1).await;
+    // The record is to be minutes old, so the followers know by then that it is committed.
+    for pod in &cluster.pods {
+        let replica = pod.get(shard.uid).expect("a replica");
+        let applied = async {
+            while replica.high_watermark().await.expect("loaded").next_ordinal == 0 {
+                sleep(Duration::from_millis(5)).await;
+            }
+        };
+        timeout(Duration::from_mins(1), applied)
+            .await
+            .expect("applied");
+    }
     let leader = &cluster.pods[0];
     let tier = Tiering::of(leader).set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
     let target = TierTarget {

@@ -37,7 +37,12 @@ pub(crate) async fn delete_lost_gateways(client: kube::Client, namespace: String
             sleep(CHECK_INTERVAL).await;
             let ready = latest.lock().clone();
             let answering = answering_gateways(&ready).await;
-            let lost = watched.lost(&ready, &answering);
+            let silent = watched.silent(&ready, &answering);
+            if silent.is_empty() {
+                continue;
+            }
+            let steady = steady_gateways(&ready, &answering).await;
+            let lost = lost_gateways(&ready, silent, &steady);
             join_all(lost.iter().map(|name| delete(&pods, &namespace, name))).await;
         }
     };
@@ -70,6 +75,25 @@ async fn answers(gateway: SocketAddr) -> bool {
     false
 }
 
+/// Those of `answering` that lose none of many handshakes. An operator whose own node loses packets finds few.
+async fn steady_gateways(ready: &ReadyPods, answering: &BTreeSet<String>) -> Vec<String> {
+    let mut checks = Vec::new();
+    for name in answering {
+        let gateway = SocketAddr::new(ready.gateways[name], GATEWAY_PORT);
+        let handshakes = join_all((0..HANDSHAKES).map(|_| is_handshake_lost(gateway)));
+        checks.push(async move { (!handshakes.await.contains(&true)).then(|| name.clone()) });
+    }
+    join_all(checks).await.into_iter().flatten().collect()
+}
+
+/// Those of `silent` whose own node is at fault, and not this operator's node or a link between zones.
+fn lost_gateways(ready: &ReadyPods, mut silent: Vec<String>, steady: &[String]) -> Vec<String> {
+    let is_most_steady = 2 * steady.len() > ready.gateways.len();
+    let steady_zones: BTreeSet<_> = steady.iter().map(|it| ready.zones.get(it)).collect();
+    silent.retain(|name| is_most_steady && steady_zones.contains(&ready.zones.get(name)));
+    silent
+}
+
 /// The next check repeats a deletion that has failed.
 async fn delete(pods: &Api<Pod>, namespace: &str, pod: &str) {
     match timeout(DELETE_TIMEOUT, pods.delete(pod, &DeleteParams::default())).await {
@@ -89,19 +113,10 @@ async fn delete(pods: &Api<Pod>, namespace: &str, pod: &str) {
 struct WatchedGateways(BTreeSet<String>);
 
 impl WatchedGateways {
-    /// The gateways whose silence is a fault of their own node, and not of this operator's node or of a link between zones.
-    fn lost(&mut self, ready: &ReadyPods, answering: &BTreeSet<String>) -> Vec<String> {
+    fn silent(&mut self, ready: &ReadyPods, answering: &BTreeSet<String>) -> Vec<String> {
         self.0.retain(|name| ready.gateways.contains_key(name));
         self.0.extend(answering.iter().cloned());
-        if 2 * answering.len() <= ready.gateways.len() {
-            return Vec::new();
-        }
-        let answering_zones: BTreeSet<_> = answering.iter().map(|it| ready.zones.get(it)).collect();
-        self.0
-            .difference(answering)
-            .filter(|name| answering_zones.contains(&ready.zones.get(*name)))
-            .cloned()
-            .collect()
+        self.0.difference(answering).cloned().collect()
     }
 }
 
@@ -130,21 +145,24 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_gateway_is_lost_if_most_answer_and_one_of_its_zone() {
-        for (gateways, answering, expected) in [
-            (SIX, SIX, ""),
-            (SIX, "a2 b1 b2 c1 c2", "a1"),
-            (SIX, "a2 b2 c1 c2", "a1 b1"),
-            (SIX, "b1 b2 c1 c2", ""),
-            (SIX, "a1 b1 c1", ""),
-            (SIX, "", ""),
-            ("a1 b1 c1", "b1 c1", ""),
-            ("1 2 3", "2 3", "1"),
-            ("1 2", "2", ""),
+    fn a_silent_gateway_is_lost_if_most_are_steady_and_one_of_its_zone() {
+        let list = |gateways| Vec::from_iter(names(gateways));
+        for (gateways, silent, steady, expected) in [
+            (SIX, "a1", "a2 b1 b2 c1 c2", "a1"),
+            (SIX, "a1 b1", "a2 b2 c1 c2", "a1 b1"),
+            // Another gateway loses packets.
+            (SIX, "a1", "a2 b2 c1 c2", "a1"),
+            // This operator's node or zone loses packets.
+            (SIX, "a1", "b1", ""),
+            (SIX, "a1", "b1 b2", ""),
+            (SIX, "a1 a2", "b1 b2 c1 c2", ""),
+            (SIX, "a2 b2 c2", "a1 b1 c1", ""),
+            ("a1 b1 c1", "a1", "b1 c1", ""),
+            ("1 2 3", "1", "2 3", "1"),
+            ("1 2", "1", "2", ""),
         ] {
-            let mut watched = WatchedGateways(names(gateways));
-            let lost = watched.lost(&ready(gateways), &names(answering));
-            assert_eq!(lost.join(" "), expected, "{answering} of {gateways}");
+            let lost = lost_gateways(&ready(gateways), list(silent), &list(steady));
+            assert_eq!(lost.join(" "), expected, "{silent} beside {steady}");
         }
     }
 
@@ -152,10 +170,10 @@ mod tests {
     fn a_gateway_that_has_never_answered_stays() {
         let mut watched = WatchedGateways::default();
         let others = names("a2 b1 b2 c1 c2");
-        assert!(watched.lost(&ready(SIX), &others).is_empty());
-        assert!(watched.lost(&ready(SIX), &names(SIX)).is_empty());
-        assert_eq!(watched.lost(&ready(SIX), &others), ["a1"]);
+        assert!(watched.silent(&ready(SIX), &others).is_empty());
+        assert!(watched.silent(&ready(SIX), &names(SIX)).is_empty());
+        assert_eq!(watched.silent(&ready(SIX), &others), ["a1"]);
         let replaced = ready("a3 a2 b1 b2 c1 c2");
-        assert!(watched.lost(&replaced, &others).is_empty());
+        assert!(watched.silent(&replaced, &others).is_empty());
     }
 }

@@ -14,10 +14,11 @@ const FIRST_GATEWAY_WAIT: Duration = Duration::from_secs(20);
 pub(super) const HANDSHAKES: usize = 16;
 
 /// Whether most paths to other gateways lose some of their handshakes. A path that loses all is blocked, or its gateway is down.
+/// A single path does not show which of its ends is at fault.
 pub(super) fn is_own_link_lossy(lost_by_gateway: &[usize]) -> bool {
     let open = lost_by_gateway.iter().filter(|lost| **lost < HANDSHAKES);
-    let lossy = open.clone().filter(|lost| **lost > 1);
-    2 * lossy.count() > open.count()
+    let lossy = open.clone().filter(|lost| **lost > 1).count();
+    lossy > 1 && 2 * lossy > open.count()
 }
 
 /// What a gateway says about its paths to the shard pods.
@@ -74,7 +75,9 @@ mod tests {
     fn a_gateway_blames_its_own_link_if_most_paths_lose_some_packets() {
         assert!(is_own_link_lossy(&[8, 7]));
         assert!(is_own_link_lossy(&[0, 8, 7, 9, 2]));
-        assert!(is_own_link_lossy(&[HANDSHAKES, 8]));
+        assert!(is_own_link_lossy(&[HANDSHAKES, HANDSHAKES, 8, 8]));
+        assert!(!is_own_link_lossy(&[8]), "either end may be at fault");
+        assert!(!is_own_link_lossy(&[HANDSHAKES, 8]));
         assert!(!is_own_link_lossy(&[0, 8]), "another gateway is lossy");
         assert!(!is_own_link_lossy(&[1, 1]));
         assert!(!is_own_link_lossy(&[HANDSHAKES, HANDSHAKES]), "a firewall");

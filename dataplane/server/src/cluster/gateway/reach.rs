@@ -39,6 +39,8 @@ const CUT_OFF_AFTER: Duration = Duration::from_secs(9);
 const REPORTED_AFTER: Duration = Duration::from_secs(5);
 /// The other gateways that get handshakes in one test for packet loss.
 const LOSS_TEST_GATEWAYS_MAX: usize = 8;
+/// A lossy link passes single tests by chance, and each departure from the Service closes the connections of all clients.
+const LOSS_TESTS_TO_RETURN: usize = 10;
 
 pub(super) struct Reach {
     ready: Mutex<ReadyPods>,
@@ -89,12 +91,24 @@ impl Reach {
                     .await
                     .is_err()
             {
-                while !self.reaches_half(&pods).await
-                    || self.loses_packets(&own_name, admin_port).await
-                {}
+                self.until_link_works(&pods, &own_name, admin_port).await;
             }
             *self.reached_at.lock() = Instant::now();
             sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    async fn until_link_works(&self, pods: &ShardPods, own_name: &str, admin_port: u16) {
+        let mut tests_to_pass = 1;
+        while tests_to_pass > 0 {
+            if !self.reaches_half(pods).await {
+                continue;
+            }
+            if !self.loses_packets(own_name, admin_port).await {
+                tests_to_pass -= 1;
+            } else if self.has_left() {
+                tests_to_pass = LOSS_TESTS_TO_RETURN;
+            }
         }
     }
 

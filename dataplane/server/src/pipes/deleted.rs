@@ -130,10 +130,11 @@ impl DeletedPipes {
         deletions: &mut BTreeMap<String, Deletion>,
         pruned: &mut PrunedPipes,
     ) -> anyhow::Result<()> {
-        if deletions.is_empty() && pruned.missed_at.is_empty() {
+        if deletions.is_empty() {
             // Unlike a read of the state, this does not create the internal stream.
             let listed: PipeList = self.kinesis.call(Operation::LIST_PIPES, &json!({})).await?;
             if listed.pipes.is_empty() {
+                pruned.missed_at.clear();
                 return Ok(());
             }
         }

@@ -9,7 +9,7 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
 use tracing::info;
 
-use super::{InternalTls, Io, buffered};
+use super::{InternalTls, Io, SEND_BYTES_MAX, buffered};
 use crate::connector::Connector;
 
 impl Connector for InternalTls {
@@ -38,7 +38,10 @@ impl InternalTls {
         let connector = TlsConnector::from(self.certificates.current().client.clone());
         let socket = buffered(open(address).await?);
         match connector.connect(self.name.clone(), socket).await {
-            Ok(stream) => Ok(Box::new(stream)),
+            Ok(mut stream) => {
+                stream.get_mut().1.set_buffer_limit(Some(SEND_BYTES_MAX));
+                Ok(Box::new(stream))
+            }
             Err(error) if self.plain_text.is_allowed() && is_plain_http2_server(&error) => {
                 info!(
                     address,

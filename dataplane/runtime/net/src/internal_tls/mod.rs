@@ -119,6 +119,9 @@ pub fn connector_for(tls: Option<&InternalTls>) -> Arc<dyn Connector> {
     }
 }
 
+/// The most that a TLS connection encrypts for one system call. rustls holds this memory only until the socket has taken it.
+const SEND_BYTES_MAX: usize = 256 << 10;
+
 /// The socket under a TLS connection. By itself, rustls makes a system call for every 4 to 16 KiB that it reads.
 fn buffered(socket: tokio::net::TcpStream) -> impl Io {
     const BUFFER_BYTES: usize = 64 << 10;

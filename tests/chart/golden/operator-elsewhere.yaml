@@ -33,6 +33,11 @@ spec:
               app.kubernetes.io/name: anabranch
               app.kubernetes.io/instance: anabranch
               app.kubernetes.io/component: gateway
+    # The operator checks whether the node of a gateway is lost.
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: anabranch-system}}
+          podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: operator}}
   egress:
     - ports:
         - {port: 53, protocol: UDP}

@@ -54,6 +54,11 @@ spec:
               app.kubernetes.io/name: anabranch
               app.kubernetes.io/instance: anabranch
               app.kubernetes.io/component: gateway
+    # The operator checks whether the node of a gateway is lost.
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kinesis}}
+          podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: operator}}
   egress:
     - ports:
         - {port: 53, protocol: UDP}
@@ -114,6 +119,10 @@ spec:
     - ports:
         - {port: 10902, protocol: TCP}
         - {port: 9090, protocol: TCP}
+    # The check whether the node of a gateway is lost.
+    - ports: [{port: 9567, protocol: TCP}]
+      to:
+        - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: gateway}}
     # State and load of shard pods.
     - ports: [{port: 4569, protocol: TCP}, {port: 9567, protocol: TCP}]
       to:

@@ -76,8 +76,8 @@ impl Reach {
         self.reached_at.lock().elapsed()
     }
 
-    /// Probes one pod after the other. If one is late, probes all until half of them answer over a link that loses no packets.
-    /// Never returns.
+    /// Probes one pod after the other. If one is late or packets are lost, probes all until half of them answer over a link that
+    /// loses none. Never returns.
     pub(super) async fn probe(
         self: Arc<Self>,
         pods: Arc<ShardPods>,
@@ -86,10 +86,15 @@ impl Reach {
     ) {
         for turn in 0_usize.. {
             let ready = self.ready_shard_pods();
-            if let Some(index) = turn.checked_rem(ready.len())
-                && timeout(ANSWER_TIMEOUT, pods.until_reached(&ready[index]))
+            let is_late = match turn.checked_rem(ready.len()) {
+                Some(index) => timeout(ANSWER_TIMEOUT, pods.until_reached(&ready[index]))
                     .await
-                    .is_err()
+                    .is_err(),
+                None => false,
+            };
+            if is_late
+                || (self.loses_handshake(turn, &own_name, admin_port).await
+                    && self.loses_packets(&own_name, admin_port).await)
             {
                 self.until_link_works(&pods, &own_name, admin_port).await;
             }
@@ -124,6 +129,15 @@ impl Reach {
         }
         let half = answers.take(ready.len().div_ceil(2)).count();
         timeout(ALL_PODS_TIMEOUT, half).await.is_ok()
+    }
+
+    /// Tries one other gateway in each turn. TCP repairs the losses of most probes before they are late.
+    async fn loses_handshake(&self, turn: usize, own_name: &str, admin_port: u16) -> bool {
+        let others: Vec<_> = self.other_gateways(own_name).into_values().collect();
+        match turn.checked_rem(others.len()) {
+            Some(index) => is_handshake_lost(SocketAddr::new(others[index], admin_port)).await,
+            None => false,
+        }
     }
 
     /// A late answer may be due to distance or load, so this counts lost handshakes with other gateways instead.

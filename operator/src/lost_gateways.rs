@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_silent_gateway_is_lost_if_most_are_steady_and_one_of_its_zone() {
-        let list = |gateways| Vec::from_iter(names(gateways));
+        let sorted = |gateways| Vec::from_iter(names(gateways));
         for (gateways, silent, steady, expected) in [
             (SIX, "a1", "a2 b1 b2 c1 c2", "a1"),
             (SIX, "a1 b1", "a2 b2 c1 c2", "a1 b1"),
@@ -161,7 +161,7 @@ mod tests {
             ("1 2 3", "1", "2 3", "1"),
             ("1 2", "1", "2", ""),
         ] {
-            let lost = lost_gateways(&ready(gateways), list(silent), &list(steady));
+            let lost = lost_gateways(&ready(gateways), sorted(silent), &sorted(steady));
             assert_eq!(lost.join(" "), expected, "{silent} beside {steady}");
         }
     }

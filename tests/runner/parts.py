@@ -162,7 +162,7 @@ PARTS = (
         "tools/setup/pytest.sh 2 e2e -m 'nightly and not exclusive'",
         Lane.CPU,
         STORIES,
-        (*BUILT, "kubernetes"),
+        (*BUILT, "kubernetes", "pipe-targets"),
         stages={Stage.CLUSTER: Share(850)},
     ),
     # A cluster of their own spares these stories the idle installations of other workers. The pods of the chaos tests take

@@ -496,7 +496,9 @@ impl ShardHandle {
         }
         if leadership.is_lost() {
             self.post(Event::LeadershipLost);
-        } else if leadership.should_campaign() {
+        }
+        // Also after a loss: an actor that never led, as when the replica only handed the shard on, does not stop the group.
+        if leadership.should_campaign() {
             self.post(Event::Lead);
         }
     }

@@ -1,4 +1,4 @@
-//! Tests a new leader whose log has entries that may or may not be committed.
+//! Tests what follows a change of the leader: entries that may or may not be committed, and the next election.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -35,6 +35,13 @@ fn until(what: &str, is_so: impl Fn() -> bool) {
         assert!(begun.elapsed() < TIME_LIMIT, "{what}");
         sleep(Duration::from_millis(5));
     }
+}
+
+fn leads(cluster: &Cluster, slot: usize) -> bool {
+    cluster.run(
+        slot,
+        |shard| async move { shard.group().leadership().is_here() },
+    )
 }
 
 /// The retried put is already in the new leader's log, but the leader does not know yet whether it is committed. If the
@@ -127,4 +134,25 @@ fn the_leader_of_an_idle_group_transfers_its_leadership() {
         }
         assert!(begun.elapsed() < TIME_LIMIT, "{handed:?}");
     }
+}
+
+/// No put comes to start the election, as on a closed shard.
+#[test]
+fn a_replica_that_led_without_a_put_campaigns_again() {
+    let mut cluster = Cluster::new();
+    let mut appended = vec![cluster.append("a")];
+    cluster.wait_for_all(&appended);
+    cluster.hand_over(0, 1);
+    until("the second replica has taken over", || leads(&cluster, 1));
+    cluster.kill(2);
+    cluster.hand_over(1, 0);
+    until("the first replica leads again", || leads(&cluster, 0));
+    appended.push(cluster.append("b"));
+    cluster.wait_for(1, &appended);
+
+    // The third replica lacks a record, so only the second one can win.
+    cluster.kill(0);
+    cluster.start(2);
+    until("the second replica leads", || leads(&cluster, 1));
+    cluster.wait_for_all(&appended);
 }

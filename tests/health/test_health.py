@@ -147,7 +147,10 @@ def test_a_killed_and_a_frozen_pod_are_reported_in_time(installation, pods):
         assert f"has 2 of 3 ({PODS[2]} is unreachable)" in says(installation, "Degraded", "True")
         assert PODS[2] in says(installation, "Degraded", "True", "shardpool/shared")
         soon("the metrics count", lambda: metrics(installation) == [3, 0, 0])
-        soon("the shards say it", lambda: all(condition_of(it, "Degraded")["status"] == "True" for it in shards(installation)))
+        soon(
+            "the shards say it",
+            lambda: all(condition_of(it, "Degraded").get("status") == "True" for it in shards(installation)),
+        )
         assert {it["status"]["leader"] for it in shards(installation)} <= set(PODS[:2])
         assert condition(installation, "Ready")["status"] == "True"
         assert f"2 of 3 replicas are caught up: {PODS[2]} is unreachable" in status(installation, "orders")
@@ -411,7 +414,9 @@ def test_the_tables_follow_the_highest_replication_factor(installation):
     (tables,) = shards(installation, "anabranch.dev/internal=true")
     (first,) = tables["spec"]["replicas"]
     create_stream(installation, "orders", 1, 3)
-    k.eventually(lambda: shards(installation, "anabranch.dev/internal=true")[0]["status"]["voters"] == PODS, what="three voters")
+    installation.kubectl.until(
+        "three voters", lambda: shards(installation, "anabranch.dev/internal=true")[0]["status"]["voters"] == PODS, seconds=60
+    )
     installation.kill(first)
     soon("the metrics count", lambda: metrics(installation, TABLES) == [1, 0, 0])
     dynamodb = k.client(installation, "dynamodb", retries={"total_max_attempts": 5})

@@ -12,7 +12,9 @@ from harness.clock import Clock
 
 ARCHIVES = Path(__file__).parent / "archives"
 #: The commit of the last release.
-LAST = "5cd5513"
+LAST = "3edb26c"
+#: The commits of all releases, from 0.1 on.
+RELEASES = ("31664f8", "743f1a3", "cda7e7b", "f92d422", "5cd5513", LAST)
 #: When the first record of each archive is written: 2026-01-01T00:00:00Z.
 START = 1_767_225_600
 HOUR = 3600
@@ -21,6 +23,11 @@ HOUR = 3600
 def releases(kind: str) -> list[str]:
     """The releases that have an archive of a `server`, of `pods`, of `pipes`, of `sites` or of a `bucket`."""
     return sorted(path.name.partition("-")[0] for path in ARCHIVES.glob(f"*-{kind}.tar.xz"))
+
+
+def since(first: str) -> tuple[str, ...]:
+    """The releases from `first` on."""
+    return RELEASES[RELEASES.index(first) :]
 
 
 def built(release: str) -> Path:

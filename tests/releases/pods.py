@@ -9,8 +9,10 @@ import functools
 import hashlib
 import http.client
 import json
+import struct
 import subprocess
 import tempfile
+from collections.abc import Callable
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -27,8 +29,7 @@ NAMESPACE = "kinesis"
 NAMES = ("pool-0", "pool-1", "pool-2")
 PROTO = Path(__file__).parents[2] / "dataplane/storage/shard-api/proto/shard.proto"
 SERVICE = "anabranch.shard.v1.ShardService"
-#: 31664f8 has other names for these calls, and the same messages.
-EARLIER_NAMES = {"Create": "Form", "Close": "Seal", "TransferLeadership": "HandOver"}
+CALL_SECONDS = 30
 UNSHARE = ("unshare", "--user", "--map-root-user", "--mount")
 
 
@@ -87,24 +88,38 @@ class Pod(Server):
 
         eventually(serves, seconds=seconds, what=f"{self.name} serves")
 
-    def call(self, name: str, seconds: float = 30, **fields: Any) -> Any:
+    def call(self, name: str, **fields: Any) -> Any:
         method = methods()[name]
         request = message_factory.GetMessageClass(method.input_type)(**fields).SerializeToString()
         with grpc.insecure_channel(f"ipv4:{self.address}:{self.shard_port}", [("grpc.enable_http_proxy", 0)]) as channel:
-            try:
-                response = channel.unary_unary(f"/{SERVICE}/{name}")(request, seconds, wait_for_ready=True)
-            except grpc.RpcError as error:
-                if error.code() != grpc.StatusCode.UNIMPLEMENTED:
-                    raise
-                response = channel.unary_unary(f"/{SERVICE}/{EARLIER_NAMES[name]}")(request, seconds)
+            response = channel.unary_unary(f"/{SERVICE}/{name}")(request, CALL_SECONDS, wait_for_ready=True)
         return message_factory.GetMessageClass(method.output_type).FromString(response)
+
+    def execute(self, kind: str, **fields: Any) -> Any:
+        """Returns the result of one command. Its response is one message, like that of a unary call."""
+        (result,) = self.call("Commands", commands=[{kind: fields}]).results
+        return result
+
+    def create(self, described: dict[str, Any]) -> None:
+        result = self.execute("create", shard=described)
+        assert not result.HasField("refused"), result
+
+    def append(self, number: int, label: str, key_id: str = "", seconds: float = CALL_SECONDS / 2) -> Any:
+        """Returns the result of an append of two records. The label decides the token, so a repeated append is applied once."""
+        records = [{"partition_key": b"key", "data": label.encode() * count} for count in (1, 100)]
+        append = {"record_count": len(records)}
+        append["uid_high"], append["uid_low"] = struct.unpack(">QQ", shard(number)["uid"])
+        append["token_high"], append["token_low"] = struct.unpack_from(">QQ", hashlib.sha256(label.encode()).digest())
+        response = self.call("AppendMany", time_limit_ms=round(seconds * 1000), key_id=key_id, appends=[append], records=records)
+        assert not response.malformed, response
+        return response.results[0]
 
     def replica(self) -> dict[str, Any]:
         return {"pod": self.name, "node": int.from_bytes(self.call("Describe").disk_uid[8:], "big")}
 
     def creation_step(self, step: str, ballot: int, described: dict[str, Any]) -> Any:
-        """Returns the state of the replica. The response to one command is one message, like that of a unary call."""
-        (result,) = self.call("Commands", commands=[{"creation": {"shard": described, "step": step, "ballot": ballot}}]).results
+        """Returns the state of the replica."""
+        result = self.execute("creation", shard=described, step=step, ballot=ballot)
         assert not result.HasField("refused"), result
         return result.replica
 
@@ -154,20 +169,19 @@ class Pods:
                 print(pod.log_tail(30))
             pod.discard()
 
-    def at_leader(self, name: str, **fields: Any) -> Any:
+    def at_leader(self, call: Callable[[Pod], Any]) -> Any:
         """Calls the running pods until one does not refuse."""
 
         def attempt() -> list[Any]:
-            responses = (pod.call(name, **fields) for pod in self.all if pod.running())
+            responses = (call(pod) for pod in self.all if pod.running())
             return next(([response] for response in responses if not response.HasField("refused")), [])
 
-        return eventually(attempt, what=f"{name} at a leader")[0]
+        return eventually(attempt, what="the response of a leader")[0]
 
     def append(self, number: int, label: str, key_id: str = "") -> int:
-        """Returns the ordinal of the first record. The label decides the token, so a repeated append is applied once."""
-        return int(self.at_leader("Append", **append_request(number, label, key_id)).appended.first_ordinal)
+        """Returns the ordinal of the first record."""
+        return int(self.at_leader(lambda pod: pod.append(number, label, key_id)).appended.first_ordinal)
 
-
-def append_request(number: int, label: str, key_id: str = "") -> dict[str, Any]:
-    records = [{"partition_key": b"key", "data": label.encode() * count} for count in (1, 100)]
-    return {"shard": shard(number), "token": hashlib.sha256(label.encode()).digest()[:16], "records": records, "key_id": key_id}
+    def make_all_voters(self, number: int) -> None:
+        change = {"shard": shard(number), "desired": [pod.replica() for pod in self.all]}
+        eventually(lambda: self.at_leader(lambda pod: pod.call("ChangeReplicas", **change)).is_done, what="three voters")

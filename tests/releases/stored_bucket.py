@@ -15,7 +15,18 @@ from api.python.queue_client import Queue, dead_after
 from harness import kinesis as k
 from harness.server import ACCOUNT_ID, Server, binary
 from releases.archive import HOUR, START, FixedClock, pack
-from releases.stored_server import answers, change, create_streams, fill_tables_and_pipe, plain, put, reshard
+from releases.stored_server import (
+    answers,
+    change,
+    create_streams,
+    fill_brief_stream,
+    fill_for_purge,
+    fill_tables_and_pipe,
+    plain,
+    purge,
+    put,
+    reshard,
+)
 
 #: A data directory stores the URL of its bucket, so the URL must not name the temporary folder.
 BUCKET = "file:///proc/self/cwd/bucket"
@@ -127,6 +138,7 @@ def write(release: str, folder: Path, scratch: Path) -> None:
         kinesis = k.client(server.start())
         create_streams(kinesis)
         reshard(kinesis)
+        fill_for_purge(kinesis)
         assert server.stop() == 0
         clock.move_to(START + 10 * HOUR)
         server.start()
@@ -136,6 +148,8 @@ def write(release: str, folder: Path, scratch: Path) -> None:
         for name in ("orders", "secret"):
             put(kinesis, name, "tail")
         fill_tables_and_pipe(server)
+        fill_brief_stream(server)
+        purge(server)
         facts = fill_queue_and_channel(kinesis, lake)
         facts |= {"descriptions": descriptions(kinesis, facts), "answers": answers(server, has_tables=True)}
         run(folder, clock, "backup", "now", BUCKET)

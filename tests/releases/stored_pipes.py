@@ -6,6 +6,7 @@
 | `checked` | Reads an encrypted stream: counts, an encrypted error, a discarded and a waiting dead letter |
 | `columns` | Reads an encrypted stream: encrypted inferred columns |
 | `members` | None. Its stream was applied with settings, and has a misrouted aggregate |
+| `discards` | Reads an encrypted stream without `onFailure`: two ranges of discarded records, one of which is partly handled |
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from pathlib import Path
 from pipes import kpl, mirrors
 from pipes.programs import PipeProcess
 from pipes.stand_ins import dead_letters_to, manifests, put
+from pipes.test_handled_letters import Endpoint
 from pipes.workers import call
 from typing import Any
 
@@ -46,6 +48,7 @@ class Sites:
     server: Server
     source: Server
     lake: Lake
+    webhook: Endpoint
 
     def run(self, *words: str, text: str = "") -> subprocess.CompletedProcess[str]:
         command = [binary(), *words, "--endpoint-url", self.server.endpoint]
@@ -68,6 +71,7 @@ class Sites:
             "checked": {"batch": {"window": "1s"}, "to": {"s3": files}, **dead_letters_to("failed")},
             "columns": {"batch": {"window": "1s"}, "to": {"s3": files}},
             "members": {"to": {"stream": {"name": "members-copy"}}},
+            "discards": {"retry": {"attempts": 0}, "to": {"webhook": {"url": self.webhook.url}}},
         }
         return manifests({name: specs[name]}, lake={"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret"})
 
@@ -91,8 +95,9 @@ def running(folder: Path, clock: FixedClock) -> Iterator[Sites]:
         Server("--no-autoscaling", data_dir=folder / "data", env=clock.environment()) as server,
         Server("--no-autoscaling", data_dir=folder / "source", env=clock.environment()) as source,
         contextlib.closing(Lake()) as lake,
+        contextlib.closing(Endpoint()) as webhook,
     ):
-        yield Sites(server, source, lake)
+        yield Sites(server, source, lake, webhook)
 
 
 def fill_mirror(sites: Sites) -> None:
@@ -134,15 +139,31 @@ def fill_applied_stream(sites: Sites) -> None:
     assert result["ShardId"] == "shardId-999999999999", "the result of a misrouted aggregate"
 
 
+def fill_discards(sites: Sites) -> None:
+    """Leaves `bad-2` and `bad-3` waiting."""
+    kinesis = k.client(sites.server)
+    change(kinesis, "start_stream_encryption", "discards", EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    put(kinesis, "discards", "bad-1", "bad-2", "good", "bad-3")
+
+    def letters() -> list[str]:
+        return sites.run("pipe", "dead", "discards").stdout.splitlines()
+
+    with sites.pipe("discards"):
+        k.eventually(lambda: len(letters()) == 3, what="three discarded records")
+        sites.output("pipe", "discard", "discards", text=letters()[0])
+    assert sum(key.startswith("discarded/discards/") for key in sites.state()) == 2
+
+
 def write(release: str, folder: Path, scratch: Path) -> None:
     """Both servers are killed, so their writes are not flushed."""
     clock = FixedClock(scratch / "clock", START)
     with running(folder, clock) as sites:
-        for name in ("mirror", "checked", "failed", "columns", "members-copy"):
+        for name in ("mirror", "checked", "failed", "columns", "members-copy", "discards"):
             mirrors.create(k.client(sites.server), name, 1)
         fill_mirror(sites)
         fill_encrypted_pipes(sites)
         fill_applied_stream(sites)
+        fill_discards(sites)
         facts = {"state": sites.state(), "applied": yaml.safe_load(sites.output("streams", "get", "members"))}
         for server in (sites.server, sites.source):
             server.kill()

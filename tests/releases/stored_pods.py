@@ -19,15 +19,13 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-import grpc
-
 from cluster import binaries, certificates, control_plane, lifecycle, network, processes
 from cluster.kubectl import Kubectl
 from cluster.state import State
 from harness.kinesis import MAX_HASH_KEY, eventually
 from harness.server import free_port
 from releases.archive import HOUR, START, FixedClock, pack
-from releases.pods import NAMES, NAMESPACE, Pods, append_request, shard
+from releases.pods import NAMES, NAMESPACE, Pods, shard
 
 SHARDS = range(5)
 AGREED_SHARD = 5
@@ -62,7 +60,7 @@ def api_server(source: Path, scratch: Path) -> Iterator[int]:
 
 def create_stream(kubectl: Kubectl, source: Path) -> None:
     """The objects that the operator would write."""
-    kubectl("apply", "--server-side", "--filename", source / "crds/yaml")
+    kubectl("apply", "--server-side", "--filename", source / "charts/anabranch/crds")
     kubectl.until_established("crd", "--all")
     kubectl("create", "namespace", NAMESPACE)
     created, uid = datetime.datetime.fromtimestamp(START, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.000Z"), "ab" * 16
@@ -80,19 +78,19 @@ def create_shards(pods: Pods) -> None:
     members = [pod.replica() for pod in pods.all]
     for pod in pods.all:
         for number in SHARDS[:4]:
-            assert not pod.call("Create", shard=shard(number, initial_members=members)).HasField("refused")
+            pod.create(shard(number, initial_members=members))
         joining = shard(4, initial_members=members[:1], is_joining=pod is not pods.all[0])
-        assert not pod.call("Create", shard=joining).HasField("refused")
+        pod.create(joining)
     for number in (0, 1, 4):
         for label in ("first", "second"):
             pods.append(number, label)
-    eventually(lambda: pods.at_leader("ChangeReplicas", shard=shard(4), desired=members).is_done, what="three voters")
+    pods.make_all_voters(4)
     for index in (1, 2):
         lead(pods, 1, index)
         pods.append(1, f"leader-{index}")
-    pods.at_leader("Close", shard=shard(1), epoch=1, children=[2, 3])
-    floor_ms = pods.at_leader("Facts", shard=shard(1)).facts.last_arrival_ms
-    pods.at_leader("Activate", shard=shard(2), epoch=1, floor_ms=floor_ms)
+    pods.at_leader(lambda pod: pod.execute("close", shard=shard(1), epoch=1, children=[2, 3]))
+    floor_ms = pods.at_leader(lambda pod: pod.call("Facts", shard=shard(1))).facts.last_arrival_ms
+    pods.at_leader(lambda pod: pod.execute("activate", shard=shard(2), epoch=1, floor_ms=floor_ms))
 
 
 def lead(pods: Pods, number: int, index: int) -> None:
@@ -101,7 +99,7 @@ def lead(pods: Pods, number: int, index: int) -> None:
     def leads() -> bool:
         if target.call("Facts", shard=shard(number)).facts.leader == target.name:
             return True
-        pods.at_leader("TransferLeadership", shard=shard(number), transfer_target=target.replica())
+        pods.at_leader(lambda pod: pod.call("TransferLeadership", shard=shard(number), transfer_target=target.replica()))
         return False
 
     eventually(leads, what=f"{target.name} leads")
@@ -137,8 +135,7 @@ def write(release: str, folder: Path, scratch: Path, source: Path) -> None:
         pods.append(0, "committed")
         states = [first.state(number) for number in SHARDS]
         second.kill()
-        with contextlib.suppress(grpc.RpcError):
-            assert not first.call("Append", seconds=2, **append_request(0, "uncommitted")).HasField("appended")
+        assert not first.append(0, "uncommitted", seconds=2).HasField("appended")
         first.kill()
         for pod in pods.all:
             has_entry = any(b"uncommitted" in file.read_bytes() for file in pod.data_dir.rglob("*") if file.is_file())

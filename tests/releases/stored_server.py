@@ -6,6 +6,8 @@ import contextlib
 import datetime
 import hashlib
 import json
+import os
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -22,6 +24,13 @@ apiVersion: anabranch.dev/v1alpha1
 kind: Pipe
 metadata: {name: copy}
 spec: {stream: source, to: {stream: {name: copy}}}
+"""
+#: Only a manifest can set a retention below 24 hours.
+BRIEF_STREAM = """
+apiVersion: anabranch.dev/v1alpha1
+kind: DataStream
+metadata: {name: brief}
+spec: {shards: 1, retention: 2h}
 """
 
 
@@ -101,6 +110,12 @@ def change(kinesis: Any, action: str, stream: str, **arguments: Any) -> None:
     k.wait_active(kinesis, stream)
 
 
+def run_command(server: Server, *words: str, text: str = "") -> None:
+    command = [binary(), *words, "--endpoint-url", server.endpoint]
+    keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any"}
+    subprocess.run(command, input=text, env=os.environ | server.env | keys, text=True, check=True, timeout=120)
+
+
 def create_streams(kinesis: Any) -> None:
     for name, shards in (("orders", 2), ("secret", 1), ("expiring", 1), ("deleted", 1)):
         change(kinesis, "create_stream", name, ShardCount=shards, Tags={"team": name})
@@ -124,6 +139,29 @@ def reshard(kinesis: Any) -> None:
     put(kinesis, "orders", "split", (*SIZES, 3_000_000))
     change(kinesis, "merge_shards", "orders", ShardToMerge="shardId-000000000003", AdjacentShardToMerge="shardId-000000000001")
     change(kinesis, "update_shard_count", "secret", TargetShardCount=2, ScalingType="UNIFORM_SCALING")
+
+
+def fill_for_purge(kinesis: Any) -> None:
+    """A purge removes a closed shard as a whole, and an open one up to a position."""
+    change(kinesis, "create_stream", "purged", ShardCount=1)
+    change(kinesis, "increase_stream_retention_period", "purged", RetentionPeriodHours=168)
+    put(kinesis, "purged", "parent")
+    change(kinesis, "split_shard", "purged", ShardToSplit="shardId-000000000000", NewStartingHashKey=str(1 << 127))
+    put(kinesis, "purged", "child")
+
+
+def purge(server: Server) -> None:
+    kinesis = k.client(server)
+    run_command(server, "streams", "purge", "purged", "--yes")
+    put(kinesis, "purged", "kept", ())
+    assert sorted(data_of(kinesis, "purged")) == [f"kept {n}".encode() for n in range(8)]
+
+
+def fill_brief_stream(server: Server) -> None:
+    kinesis = k.client(server)
+    run_command(server, "apply", "-f", "-", text=BRIEF_STREAM)
+    k.wait_active(kinesis, "brief")
+    put(kinesis, "brief", "brief", ())
 
 
 def scatter(kinesis: Any) -> None:
@@ -175,6 +213,7 @@ def write(release: str, folder: Path, scratch: Path) -> None:
         create_streams(kinesis)
         run_at(10, trims=0)
         reshard(kinesis)
+        fill_for_purge(kinesis)
         run_at(25, trims=1)
         scatter(kinesis)
         run_at(35, trims=2)
@@ -183,15 +222,14 @@ def write(release: str, folder: Path, scratch: Path) -> None:
         change(kinesis, "increase_stream_retention_period", "expiring", RetentionPeriodHours=168)
         kinesis.delete_stream(StreamName="deleted")
         k.wait_gone(kinesis, "deleted")
-        found_format = data_format(server.data_dir)
-        has_tables = found_format != "1"
-        if has_tables:
-            fill_tables_and_pipe(server)
+        fill_tables_and_pipe(server)
+        fill_brief_stream(server)
+        purge(server)
         put(kinesis, "orders", "last", (*SIZES, 100_000))
         facts = {
-            "format": found_format,
-            "hasTables": has_tables,
-            "answers": answers(server, has_tables=has_tables),
+            "format": data_format(server.data_dir),
+            "hasTables": True,
+            "answers": answers(server, has_tables=True),
             "iterator": k.iterator(kinesis, "expiring"),
         }
         server.kill()

@@ -1,10 +1,11 @@
 """What two single servers store when they mirror each other, after the second has taken the consumers of the first.
 
 The stream `orders` has the application `billing`, the pipe `audit` and the queue `jobs`. Both mirrors are paused.
+From 0.6.0 on, both sites had the queue before the failover, which has therefore moved that of the second site.
 
 | Records | Where they are |
 |---|---|
-| `early` | At both sites. The pipe of the first site has delivered them |
+| `early` | At both sites. The pipe of the first site has delivered them, and from 0.6.0 on its queue too |
 | `marked` | At both sites. The opposite mirror has yet to pass the copies, so only their marks keep it from copying them back |
 | `only-first`, `only-second` | At one site |
 """
@@ -22,6 +23,7 @@ from pipes.test_formats import listed
 from pipes.workers import call
 from typing import Any
 
+from api.python.queue_client import Queue, data
 from harness import kinesis as k
 from harness.server import Server, binary
 from releases.archive import START, FixedClock, pack
@@ -59,11 +61,21 @@ class Site:
         return done.stdout
 
     def put(self, label: str) -> None:
-        records = [{"PartitionKey": data.decode(), "Data": data} for data in batches(label)]
+        records = [{"PartitionKey": it.decode(), "Data": it} for it in batches(label)]
         assert self.kinesis.put_records(StreamName="orders", Records=records)["FailedRecordCount"] == 0
 
     def records(self, stream: str = "orders") -> list[bytes]:
         return sorted(data_of(self.kinesis, stream))
+
+    def finish_jobs(self, count: int) -> list[bytes]:
+        """Receives and acknowledges `count` records of the queue, which must be all that it has."""
+        (summary,) = self.kinesis.list_queues()["QueueSummaries"]
+        queue = Queue(self.kinesis, "orders", "jobs", summary["QueueARN"])
+        queue.wait_active()
+        records = queue.take(count)
+        assert all(queue.acknowledge([record]) == (1, []) for record in records)
+        assert queue.receive() == []
+        return data(records)
 
     def starts(self) -> dict[str, int]:
         """The time in milliseconds at which each consumer of the other site would continue here."""
@@ -88,7 +100,7 @@ class Site:
         k.eventually(lambda: listed(self.server, "audit").get("Phase") in ("Running", "Paused"), seconds=90, what="the pipe")
         leases = k.client(self.server, "dynamodb").scan(TableName="billing")["Items"]
         return {
-            "records": [data.decode() for data in self.records()],
+            "records": [it.decode() for it in self.records()],
             "isStandby": listed(self.server, "audit")["IsStandby"],
             "roles": call(self.server, "ListPipeState", Prefixes=["role/", "pipe-role/"])["Entries"],
             "otherConsumers": sorted(self.starts()),
@@ -119,12 +131,18 @@ def fail_over(first: Site, second: Site, clock: FixedClock) -> None:
         audit = {"stream": "orders", "from": "TrimHorizon", "standby": site is second, "to": {"stream": {"name": "audited"}}}
         site.run("apply", "-f", "-", text=manifests({"audit": audit}))
     first.run("consumers", "reset", "billing", "--stream", "orders", "--to", "trim-horizon", "--create")
-    first.run("queue", "create", "jobs", "--stream", "orders")
     for site in (second, first):
+        site.run("queue", "create", "jobs", "--stream", "orders")
         site.run("pipe", "wait", "mirror")
     first.put("early")
     after_the_put = (clock.now() + 1) * 1000
-    k.eventually(lambda: len(it := second.starts()) == 3 and it["audit"] > after_the_put, seconds=120, what="the positions")
+    assert first.finish_jobs(6) == batches("early")
+
+    def has_positions() -> bool:
+        starts = second.starts()
+        return len(starts) == 3 and min(starts["audit"], starts["jobs"]) > after_the_put
+
+    k.eventually(has_positions, seconds=120, what="the positions")
     second.run("failover", "--yes", "--watch", "1s")
     first.wait_for_standby()
 
@@ -146,7 +164,8 @@ def write(release: str, folder: Path, scratch: Path) -> None:
         second.pause_mirror()
         first.put("only-first")
         facts = {"first": first.state(), "second": second.state(), "plan": second.plan()}
-        assert facts["first"]["roles"] and facts["second"]["roles"]
+        assert facts["first"]["roles"]["pipe-role/audit"]["StandbySince"]
+        assert facts["second"]["roles"]["pipe-role/audit"]["PlacedAt"]
         for site in (first, second):
             site.server.kill()
             # With it, a server would take the unpacked directory for a copy, and replace its shards.

@@ -75,6 +75,8 @@ def test_a_restore_needs_only_the_bucket_and_the_recovery_key(release, tmp_path)
         for name in expected["streams"]:
             # A restore closes the shards, and adds new ones.
             assert_kept({key: expected[name][key] for key in ("records", "tags", "policy", "consumers")}, found[name], name)
+            hours = [it[name]["summary"]["StreamDescriptionSummary"]["RetentionPeriodHours"] for it in (expected, found)]
+            assert hours[0] == hours[1], name
         queue = check_queue_and_channel(kinesis, lake, facts)
         # A restored server accepts no earlier receipt handle, so the record returns with the end of its visibility timeout.
         assert server.stop() == 0

@@ -6,7 +6,7 @@ import pytest
 
 from harness import kinesis as k
 from harness.clock import needs_faketime
-from releases.archive import LAST, assert_kept, releases, unpack
+from releases.archive import HOUR, FixedClock, assert_kept, releases, since, unpack
 from releases.pods import Pods, can_unshare, shard
 from releases.stored_pods import AGREED_SHARD, BALLOT
 from releases.stored_server import answers, data_of, pipe, plain, stored
@@ -14,11 +14,12 @@ from releases.stored_server import answers, data_of, pipe, plain, stored
 pytestmark = needs_faketime
 
 
-def test_each_release_has_archives():
-    assert {"31664f8", "743f1a3", "cda7e7b", "f92d422", "5cd5513", LAST} <= set(releases("server")) & set(releases("pods"))
-    assert {"cda7e7b", "f92d422", "5cd5513", LAST} <= set(releases("bucket"))
-    assert {"f92d422", "5cd5513", LAST} <= set(releases("pipes"))
-    assert {"5cd5513", LAST} <= set(releases("sites"))
+@pytest.mark.parametrize(
+    ("kind", "first"),
+    [("server", "31664f8"), ("pods", "31664f8"), ("bucket", "cda7e7b"), ("pipes", "f92d422"), ("sites", "5cd5513")],
+)
+def test_each_release_has_archives(kind, first):
+    assert releases(kind) == sorted(since(first))
 
 
 @pytest.mark.parametrize("release", releases("server"))
@@ -41,7 +42,7 @@ def test_a_server_gives_the_same_answers_and_continues_each_stream(release, tmp_
             assert all(int(record["SequenceNumber"]) < int(put["SequenceNumber"]) for record in old)
 
 
-@pytest.mark.parametrize("release", [release for release in releases("server") if release != "31664f8"])
+@pytest.mark.parametrize("release", since("743f1a3"))
 def test_a_pipe_resumes_at_its_position(release, tmp_path):
     with stored(release, tmp_path) as (server, _):
         kinesis = k.client(server.start())
@@ -50,6 +51,18 @@ def test_a_pipe_resumes_at_its_position(release, tmp_path):
         with pipe(server):
             k.eventually(lambda: source[-1] in data_of(kinesis, "copy"), what="the last record in the copy")
         assert data_of(kinesis, "copy") == source
+
+
+@pytest.mark.parametrize("release", since("3edb26c"))
+def test_a_retention_below_a_day_expires_its_records_and_purged_records_stay_gone(release, tmp_path):
+    with stored(release, tmp_path) as (server, facts):
+        FixedClock(tmp_path / "clock", facts["now"] + 3 * HOUR)
+        server.env["ANABRANCH_TRUST_CLOCK"] = "true"
+        server.extra_args.append("--retention-interval=1s")
+        kinesis = k.client(server.start())
+        assert facts["answers"]["brief"]["records"]["shardId-000000000000"]
+        k.eventually(lambda: data_of(kinesis, "brief") == [], what="the expiry")
+        assert sorted(data_of(kinesis, "purged")) == [f"kept {n}".encode() for n in range(8)]
 
 
 @pytest.mark.skipif(not can_unshare(), reason="this machine does not let tests create a mount namespace")

@@ -10,7 +10,7 @@ import yaml
 
 from harness import kinesis as k
 from harness.clock import needs_faketime
-from releases.archive import assert_kept, releases, unpack
+from releases.archive import assert_kept, releases, since, unpack
 from releases.stored_pipes import running
 from releases.stored_server import data_of
 
@@ -59,6 +59,18 @@ def test_a_discarded_dead_letter_stays_discarded_and_the_counts_continue(sites):
         letters = sites.output("pipe", "dead", "checked")
     assert "{waiting" in letters and "{discarded" not in letters
     assert len(data_of(kinesis, "failed")) == 2
+
+
+@pytest.mark.parametrize("archive", since("3edb26c"), indirect=True)
+def test_discarded_records_are_listed_and_replayed(sites):
+    sites.webhook.rejected = set()
+    with sites.pipe("discards"):
+        listed = k.eventually(lambda: sites.run("pipe", "dead", "discards").stdout, what="a worker that lists the records")
+        letters = [line.split("\t")[2:] for line in listed.splitlines()]
+        assert letters == [[data, "400 Bad Request: not wanted"] for data in ("bad-2", "bad-3")]
+        sites.output("pipe", "replay", "discards", "--all")
+        assert sites.output("pipe", "dead", "discards") == ""
+    assert sites.webhook.taken == ["bad-2", "bad-3"]
 
 
 def test_a_new_file_has_the_columns_that_were_inferred_from_an_encrypted_stream(sites):

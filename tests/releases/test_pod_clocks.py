@@ -13,7 +13,7 @@ import pytest
 from harness import kinesis as k
 from harness.clock import needs_faketime
 from releases.archive import HOUR, START, FixedClock
-from releases.pods import Pods, append_request, can_unshare, shard
+from releases.pods import Pods, can_unshare, shard
 from releases.stored_pods import api_server, lead
 
 
@@ -33,13 +33,13 @@ def test_a_leader_with_a_wrong_clock_uses_the_time_of_the_other_two(tmp_path, er
             pod.start()
         members = [pod.replica() for pod in pods.all]
         for pod in pods.all:
-            assert not pod.call("Create", shard=shard(0, initial_members=members)).HasField("refused")
+            pod.create(shard(0, initial_members=members))
         pods.append(0, "first")
         lead(pods, 0, 0)
         k.eventually(lambda: "differs by 365 days" in first.call("Describe").clock_problem, what="the pod is outvoted")
         assert [pod.call("Describe").clock_problem for pod in pods.all[1:]] == ["", ""]
         before = right.now()
-        arrival = pods.at_leader("Append", **append_request(0, "second")).appended.arrival_ms / 1000
+        arrival = pods.at_leader(lambda pod: pod.append(0, "second")).appended.arrival_ms / 1000
         assert before - 10 < arrival < right.now() + 10
 
 
@@ -54,7 +54,7 @@ def test_records_outlast_the_replacement_of_all_volumes_after_a_long_stop(tmp_pa
             pod.start()
         members = [pod.replica() for pod in pods.all]
         for pod in pods.all:
-            assert not pod.call("Create", shard=shard(0, initial_members=members)).HasField("refused")
+            pod.create(shard(0, initial_members=members))
         pods.append(0, "stays")
         for pod in pods.all:
             k.eventually(lambda pod=pod: "clock history" in pod.log(), what="a clock history")
@@ -68,9 +68,8 @@ def test_records_outlast_the_replacement_of_all_volumes_after_a_long_stop(tmp_pa
             assert pod.stop() == 0
             shutil.rmtree(pod.data_dir)
             pod.start()
-            assert not pod.call("Create", shard=shard(0, is_joining=True)).HasField("refused")
-            members = [it.replica() for it in pods.all]
-            k.eventually(lambda m=members: pods.at_leader("ChangeReplicas", shard=shard(0), desired=m).is_done, what="3 voters")
+            pod.create(shard(0, is_joining=True))
+            pods.make_all_voters(0)
             k.eventually(lambda pod=pod: "30 days ahead" in pod.call("Describe").clock_problem, what="the doubt of the others")
         # Three retention intervals.
         time.sleep(3)

@@ -9,7 +9,7 @@ import pytest
 from harness import kinesis as k
 from harness.clock import needs_faketime
 from releases.archive import START, FixedClock
-from releases.pods import Pods, append_request, can_unshare, shard
+from releases.pods import Pods, can_unshare, shard
 
 
 @needs_faketime
@@ -24,7 +24,7 @@ def test_a_pod_reports_a_missing_key_and_a_failed_store(tmp_path):
         def problems():
             return list(pod.call("Describe", with_problems=True).problems)
 
-        assert not pod.call("Create", shard=shard(0, initial_members=[pod.replica()])).HasField("refused")
+        pod.create(shard(0, initial_members=[pod.replica()]))
         pods.append(0, "secret", key_id="alias/any")
         assert problems() == []
         keys.write_text(f"default: {base64.b64encode(bytes(range(32))).decode()}\n")
@@ -37,6 +37,6 @@ def test_a_pod_reports_a_missing_key_and_a_failed_store(tmp_path):
 
         pods.append(0, "first")
         for number in range(21):
-            pod.call("Append", **append_request(0, str(number)))
+            pod.append(0, str(number))
         failed = problems()[0]
         assert failed.text.startswith("The store cannot write") and failed.is_error and not failed.shard_uid

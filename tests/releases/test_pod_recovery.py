@@ -15,7 +15,7 @@ from cluster.state import State
 from harness import kinesis as k
 from harness.clock import needs_faketime
 from releases.archive import HOUR, START, FixedClock, releases, unpack
-from releases.pods import NAMESPACE, Pods, append_request, can_unshare, shard
+from releases.pods import NAMESPACE, Pods, can_unshare, shard
 from releases.stored_pods import api_server
 
 pytestmark = [
@@ -47,18 +47,15 @@ def test_the_last_volume_of_a_release_lists_its_logs_and_fills_two_new_ones(rele
         assert not force(0, close={"epoch": 7, "children": [8, 9]}).HasField("refused")
         assert not force(4).HasField("refused")
         assert "other voters" in force(4).refused.text
-        assert not third.call("Append", **append_request(0, "reuses an ordinal")).HasField("appended")
+        assert not third.append(0, "reuses an ordinal").HasField("appended")
         assert pods.append(4, "new") == facts["states"][4]["nextOrdinal"]
 
         third.kill()
         third.start()
-        members = [pod.replica() for pod in pods.all]
         for number, expected in ((0, (CLOSED, kept)), (4, (OPEN, facts["states"][4]["nextOrdinal"] + 2))):
             for pod in lost:
-                assert not pod.call("Create", shard=shard(number, is_joining=True)).HasField("refused")
-            k.eventually(
-                lambda n=number: pods.at_leader("ChangeReplicas", shard=shard(n), desired=members).is_done, what="three voters"
-            )
+                pod.create(shard(number, is_joining=True))
+            pods.make_all_voters(number)
             k.eventually(lambda n=number: lost[0].state(n) == lost[1].state(n) == third.state(n), what="equal replicas")
             state = lost[0].state(number)
             assert (state["phase"], state["nextOrdinal"]) == expected
@@ -81,7 +78,7 @@ def test_records_keep_expiring_after_their_stream_is_gone(tmp_path):
             pod.start()
 
         pod.start()
-        assert not pod.call("Create", shard=shard(0)).HasField("refused")
+        pod.create(shard(0))
         pods.append(0, "expires")
         k.eventually(lambda: pod.call("ListLogs").logs[0].entry.retention_hours == 24, what="the copy of the catalog")
         restart_at(10)

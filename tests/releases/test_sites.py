@@ -6,7 +6,7 @@ import pytest
 
 from harness import kinesis as k
 from harness.clock import needs_faketime
-from releases.archive import assert_kept, releases, unpack
+from releases.archive import assert_kept, releases, since, unpack
 from releases.stored_sites import batches, two_sites
 
 pytestmark = [needs_faketime, pytest.mark.parametrize("release", releases("sites"))]
@@ -36,6 +36,8 @@ def test_the_sites_exchange_their_records_copy_none_back_and_fail_back(release, 
         second.run("pipe", "wait", "audit", "--wait", "1m")
         assert second.records("audited") == batches("marked", "only-first", "only-second")
         assert first.records("audited") == batches("early")
+        if release in since("3edb26c"):
+            assert second.finish_jobs(18) == batches("marked", "only-first", "only-second"), "from where the failover moved it"
 
         first.run("failover", "--yes", "--wait", "2m", "--watch", "1s")
         second.wait_for_standby()

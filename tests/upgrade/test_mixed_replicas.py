@@ -1,21 +1,17 @@
-"""Replicas of a release and of this commit in one Raft group, in each role."""
+"""Replicas of the last release and of this commit in one Raft group, in each role."""
 
 import shutil
 import signal
-from contextlib import suppress
 
-import grpc
 import pytest
 
 from harness.clock import needs_faketime
 from harness.kinesis import eventually
 from harness.server import binary
 from releases.archive import LAST, built, unpack
-from releases.pods import Pod, Pods, append_request, can_unshare, shard
+from releases.pods import Pod, Pods, can_unshare, shard
 from releases.stored_pods import lead
 
-#: The first uses another Raft library.
-RELEASES = (pytest.param("743f1a3", marks=pytest.mark.old_release), LAST)
 #: In the release's archive, the first is trimmed, so a new replica needs its snapshot. The second has its whole log.
 SHARDS = (0, 4)
 
@@ -52,23 +48,20 @@ class Group:
         pod.kill()
         shutil.rmtree(pod.data_dir)
         pod.start()
-        members = [it.replica() for it in self.pods.all]
         for number in SHARDS:
-            assert not pod.call("Create", shard=shard(number, is_joining=True)).HasField("refused")
-            change = {"shard": shard(number), "desired": members}
-            eventually(lambda it=change: self.pods.at_leader("ChangeReplicas", **it).is_done, what="three voters")
+            pod.create(shard(number, is_joining=True))
+            self.pods.make_all_voters(number)
 
 
 @pytest.mark.parametrize("old", [("pool-0",), ("pool-1", "pool-2"), ("pool-0", "pool-1"), ("pool-2",)], ids="+".join)
-@pytest.mark.parametrize("release", RELEASES)
-def test_each_release_leads_follows_catches_up_and_joins(release, old, tmp_path, monkeypatch):
-    released, command = str(built(release) / "bin/anabranch"), Pod.command
+def test_each_release_leads_follows_catches_up_and_joins(old, tmp_path, monkeypatch):
+    released, command = str(built(LAST) / "bin/anabranch"), Pod.command
 
     def mixed_command(pod):
         return [released if word == binary() and pod.name in old else word for word in command(pod)]
 
     monkeypatch.setattr(Pod, "command", mixed_command)
-    _, clock = unpack(release, "pods", tmp_path)
+    _, clock = unpack(LAST, "pods", tmp_path)
     with Pods(tmp_path, tmp_path, clock) as pods:
         first, second, third = pods.all
         for pod in pods.all:
@@ -93,8 +86,7 @@ def test_each_release_leads_follows_catches_up_and_joins(release, old, tmp_path,
         for pod in (second, third):
             pod.process.send_signal(signal.SIGSTOP)
         for number in SHARDS:
-            with suppress(grpc.RpcError):
-                assert not first.call("Append", seconds=0.5, **append_request(number, "lost")).HasField("appended")
+            assert not first.append(number, "lost", seconds=0.5).HasField("appended")
         for pod in pods.all:
             pod.kill()
         second.start()

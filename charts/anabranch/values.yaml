@@ -462,8 +462,6 @@ prometheusRules:
   enabled: auto
   # Labels that your Prometheus selects by: {release: prometheus}.
   labels: {}
-  # Also fire the renamed alerts under their deprecated names, for Alertmanager routes and silences that still match those.
-  deprecatedAlerts: false
 
 dashboards:
   # Create ConfigMaps with the Grafana dashboards.

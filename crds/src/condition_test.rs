@@ -66,7 +66,7 @@ fn conditions_are_sorted_by_type() {
 }
 
 #[test]
-fn reasons_of_an_earlier_release_are_read_and_written_with_their_current_names() {
+fn stored_aliases_of_reasons_are_read_and_written_with_their_current_names() {
     for (stored, current) in [("AsWished", "AsExpected"), ("NothingFound", "NotDetected")] {
         let reason: Reason = serde_json::from_value(stored.into()).expect("readable");
         assert_eq!(serde_json::to_value(reason).expect("writable"), current);

@@ -18,7 +18,8 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         unobserved_by_default(ShardPool::crd()),
         // The default saves a write for each new shard.
         with_default_status(Shard::crd(), &json!({ "phase": "Creating" })),
-        // The CRDs outlast a rollback, and operators up to 0.4 write no `observedGeneration` for these two kinds.
+        // These two kinds have `observedGeneration` only in their conditions, and a restored `Reshard` is recognized
+        // by its lack of a status. So they have no default.
         Reshard::crd(),
         StreamConsumer::crd(),
         unobserved_by_default(Queue::crd()),

@@ -192,8 +192,8 @@ pub fn uid_scope(uid: &str) -> &str {
     uid.split_once('/').map_or("", |(scope, _)| scope)
 }
 
-/// Precedes the UID of a pipe that a deployment tool manages. Releases up to 0.5 take it for a part of the scope, so they keep the
-/// position when the mark appears or disappears.
+/// Precedes the UID of a pipe that a deployment tool manages. UIDs are compared without it, so a pipe keeps its position
+/// when the mark appears or disappears.
 pub const MANAGED_MARK: &str = "managed:";
 
 impl DesiredPipe {

@@ -5,8 +5,8 @@
 //! the file, the document, the field and the correction. Documents of other kinds are returned as [`SkippedDocument`], so a file
 //! may contain a whole installation.
 //!
-//! Release 0.2 read only `.yaml` and `.yml` files, and no lists. A directory that this release accepted must stay valid. So in a
-//! directory, the items of lists and then the other files are read last, and their errors become [`Manifests::invalid`].
+//! In a directory, an invalid `.yaml` or `.yml` document is an error, but an invalid item of a list or any other invalid file is not. So
+//! those items and then the other files are read last, and their errors become [`Manifests::invalid`].
 
 mod object;
 
@@ -417,7 +417,7 @@ impl Reader {
             return Ok(());
         }
 
-        // This is no error of the reader: a field for text keeps `.inf` as it is written, and earlier releases accept that.
+        // This is no error of the reader: a field for text keeps `.inf` as it is written.
         let written = document.to_json().map_err(|reason| {
             self.manifests
                 .warnings

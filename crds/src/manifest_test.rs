@@ -177,7 +177,7 @@ fn what_is_no_manifest_is_reported_and_stops_nothing() {
 }
 
 #[test]
-fn what_release_743f1a3_ignored_neither_stops_nor_replaces_a_yaml_document() {
+fn an_invalid_item_or_other_file_neither_stops_nor_replaces_a_yaml_document() {
     let secret = |value| {
         format!(
             r#"{{"apiVersion": "v1", "kind": "Secret", "metadata": {{"name": "s"}}, "stringData": {{"k": "{value}"}}}}"#

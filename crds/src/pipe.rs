@@ -98,7 +98,6 @@ use crate::refusal;
 #[x_kube(validation = Rule::new("has(self.source) || !has(self.to.stream) || !has(self.to.stream.create)").message(refusal::CREATE_NEEDS_SOURCE))]
 pub struct PipeSpec {
     /// Name of the stream in the Kinesis API. A pipe has either `stream` or `source`.
-    // A mirror must not have this member. Release 0.3 requires it, and so never takes a mirror for a pipe of a local stream.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]

@@ -1,9 +1,10 @@
-//! The spellings of durations, sizes and positions: the CEL rules that accept them, and their translation for release 0.3.
+//! The spellings of durations, sizes and positions: the CEL rules that accept them, and their stored forms.
 //!
 //! Invariant: a rule accepts what the parsers of [`quantity`] and `anabranch_user_files` accept, and `rules.yaml` checks both.
 //!
-//! A `Pipe` is stored as a manifest, which release 0.3 must read. So its fields translate a newer spelling when they are parsed.
-//! A spelling of release 0.3 stays as it is, because a change of `from` resets the pipe.
+//! The fields of a `Pipe` are translated to their stored forms when they are parsed. **Invariant:** the stored form of a spelling never
+//! changes. A worker compares the text of `from` with the one that it has stored, and a difference resets the pipe, which then delivers
+//! its stream again.
 
 use anabranch_user_files::{DURATION_UNITS, NamedPosition, is_ambiguous_size, parse_time};
 use jiff::Timestamp;
@@ -106,8 +107,8 @@ fn unit_of(text: &str) -> &str {
     text.trim_start_matches(|character: char| character.is_ascii_digit())
 }
 
-/// Translates a duration for release 0.3.
-fn released_duration(text: String) -> String {
+/// A duration with one unit.
+fn stored_duration(text: String) -> String {
     match unit_of(&text) {
         "ms" | "s" | "m" | "h" => text,
         "d" if !text.starts_with('0') => text,
@@ -115,9 +116,9 @@ fn released_duration(text: String) -> String {
     }
 }
 
-fn released_size(text: String) -> String {
-    let is_released = matches!(unit_of(&text), "" | "k" | "M" | "G" | "Ki" | "Mi" | "Gi");
-    match quantity::parse(&text).filter(|_| !is_released) {
+fn stored_size(text: String) -> String {
+    let is_stored_form = matches!(unit_of(&text), "" | "k" | "M" | "G" | "Ki" | "Mi" | "Gi");
+    match quantity::parse(&text).filter(|_| !is_stored_form) {
         Some(bytes) if bytes.is_multiple_of(1 << 20) => format!("{}Mi", bytes >> 20),
         Some(bytes) if bytes.is_multiple_of(1 << 10) => format!("{}Ki", bytes >> 10),
         Some(bytes) => bytes.to_string(),
@@ -125,7 +126,7 @@ fn released_size(text: String) -> String {
     }
 }
 
-fn released_position(text: String) -> String {
+fn stored_position(text: String) -> String {
     match NamedPosition::parse(&text) {
         Some(NamedPosition::TrimHorizon) => "TrimHorizon".to_owned(),
         Some(NamedPosition::Latest) => "Latest".to_owned(),
@@ -135,23 +136,23 @@ fn released_position(text: String) -> String {
 }
 
 pub(crate) fn duration<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    String::deserialize(from).map(released_duration)
+    String::deserialize(from).map(stored_duration)
 }
 
 pub(crate) fn optional_duration<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<String>, D::Error> {
-    Ok(Option::<String>::deserialize(from)?.map(released_duration))
+    Ok(Option::<String>::deserialize(from)?.map(stored_duration))
 }
 
 pub(crate) fn optional_size<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<String>, D::Error> {
-    Ok(quantity::optional_text(from)?.map(released_size))
+    Ok(quantity::optional_text(from)?.map(stored_size))
 }
 
 pub(crate) fn position<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    String::deserialize(from).map(released_position)
+    String::deserialize(from).map(stored_position)
 }
 
 #[cfg(test)]
@@ -162,7 +163,7 @@ mod tests {
     use crate::PipeSpec;
 
     #[test]
-    fn a_pipe_is_written_as_release_0_3_reads_it() {
+    fn each_spelling_of_a_pipe_keeps_its_stored_form() {
         for (pointer, written, stored) in [
             ("/from", "TRIM_HORIZON", "TrimHorizon"),
             ("/from", "latest", "Latest"),

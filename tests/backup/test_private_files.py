@@ -32,7 +32,7 @@ def test_new_and_existing_files_are_private(tmp_path: Path):
         assert server.stop() == 0
         assert open_to_others([data, *data.rglob("*"), *bucket.rglob("*")]) == []
 
-        # As an earlier release or a careless copy leaves them.
+        # As a careless copy leaves them.
         (data / "notes").touch()
         subprocess.run(["chmod", "-R", "a+rX", data, bucket], check=True)
         subprocess.run([*OPEN_UMASK, binary(), "restore", data, "--data-dir", restored], check=True, timeout=60)

@@ -81,7 +81,8 @@ def test_every_value_is_in_the_schema_and_the_other_way_round():
     values = yaml.safe_load((CHART / "values.yaml").read_text())
 
     def compare(schema: dict, values: dict, path: str) -> list[str]:
-        known = set(schema.get("properties", {})) - ({"global"} if path == "" else set())
+        current = {name for name, value in schema.get("properties", {}).items() if not value.get("deprecated")}
+        known = current - ({"global"} if path == "" else set())
         wrong = [f"{path}{name}" for name in known ^ set(values)]
         for name in known & set(values):
             if schema["properties"][name].get("properties") is not None:
@@ -89,6 +90,12 @@ def test_every_value_is_in_the_schema_and_the_other_way_round():
         return wrong
 
     assert compare(schema, values, "") == []
+
+
+@pytest.mark.parametrize("leftover", [True, False, None])
+def test_a_leftover_value_for_deprecated_alerts_is_accepted_and_changes_nothing(leftover):
+    rules = {"enabled": True}
+    assert with_values({"prometheusRules": rules | {"deprecatedAlerts": leftover}}) == with_values({"prometheusRules": rules})
 
 
 def pods(documents: list[dict]) -> list[tuple[str, dict]]:

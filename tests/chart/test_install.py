@@ -56,6 +56,26 @@ def test_installs_upgrades_and_leaves_what_holds_data(kubectl):
     helm(kubectl, "uninstall", "anabranch")
 
 
+def test_an_upgrade_names_the_running_deployments_before_the_previous_release(kubectl):
+    here = f"--namespace={NAMESPACE}"
+    upgrade = ("upgrade", "anabranch", CHART, "--no-hooks", "--dry-run=server")
+    helm(kubectl, "install", "anabranch", CHART)
+    try:
+        deployments = ("anabranch-operator", "anabranch-gateway", "anabranch-worker")
+        kubectl("label", "deployment", *deployments, "helm.sh/chart=anabranch-0.6.0", "--overwrite", here)
+        helm(kubectl, *upgrade)
+
+        kubectl("label", "deployment", *deployments, "helm.sh/chart=anabranch-0.5.0", "--overwrite", here)
+        kubectl("scale", "deployment", "anabranch-operator", "--replicas=0", here)
+        with pytest.raises(AssertionError, match=r"before 0\.6\.0: anabranch-gateway, anabranch-worker\. Upgrade to 0\.6\.0"):
+            helm(kubectl, *upgrade)
+
+        kubectl("delete", "deployment", *deployments, here)
+        helm(kubectl, *upgrade)
+    finally:
+        helm(kubectl, "uninstall", "anabranch", "--no-hooks")
+
+
 KUBERNETES_GROUPS = ("rbac.authorization", "coordination", "discovery", "events", "networking")
 CLUSTER_WIDE = "clusterroles,validatingadmissionpolicies,validatingadmissionpolicybindings"
 
@@ -89,7 +109,7 @@ OWNERS = {
 
 @pytest.mark.parametrize("owner", OWNERS)
 def test_a_user_without_cluster_wide_permissions_installs_and_upgrades(kubectl, owner):
-    """With the command of release 0.2, and with that of 0.3."""
+    """With and without `crds.upgrade=false` in the first installation."""
     namespace = f"tenant-{owner}"
     delegate(kubectl, namespace, *OWNERS[owner])
     release = ("anabranch", CHART, f"--namespace={namespace}", "--kube-as-user=tenant")

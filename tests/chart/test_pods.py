@@ -72,10 +72,10 @@ def test_an_existing_service_account_gets_the_role_of_its_pods():
         assert [it["roleRef"]["name"] for it in bindings] == [role]
 
 
-def test_numbers_in_the_resources_of_the_pool_become_quantities():
+def test_numbers_are_resources_of_the_pool():
     resources = {"requests": {"cpu": 0.5, "memory": 1 << 30}, "limits": {"cpu": 2, "memory": "2Gi"}}
     found = named(with_values({"pool": {"resources": resources}}), "ShardPool", "shared")["spec"]["resources"]
-    assert found == {"requests": {"cpu": "0.5", "memory": "1073741824"}, "limits": {"cpu": "2", "memory": "2Gi"}}
+    assert found == resources
 
 
 def test_a_number_is_a_size_of_the_pool():

@@ -137,7 +137,7 @@ def test_dead_letters_of_a_pipe_are_read_discarded_and_replayed_with_the_keyboar
     expect(card).to_contain_text("Delivered 2 records.")
     expect(card).to_contain_text("No dead letter is visible.")
     assert sorted(target.received) == [b"9.90", b"second NaN", b"third NaN"]
-    # A count of 0 does not rule out dead letters of release 0.3.
+    # A count of 0 does not rule out dead letters that the pipe has not counted.
     press(page, button(card, "Close dead letters"))
     expect(button(card, "Show dead letters")).to_be_visible()
 

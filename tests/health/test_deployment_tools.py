@@ -86,12 +86,12 @@ def test_a_working_object_passes_and_a_broken_one_fails(installation: Installati
 
 
 @pytest.mark.parametrize("kind", ["Pipe", "StreamConsumer", "Reshard"])
-def test_an_object_without_a_tool_has_only_the_conditions_of_release_0_4(installation: Installation, kind: str) -> None:
+def test_an_object_without_a_tool_gets_the_same_conditions(installation: Installation, kind: str) -> None:
     spec, mistake = SPECS[kind]
     installation.apply(manifest(kind, "plain", spec | mistake))
     name = f"{kind}/plain"
     installation.kubectl.until("it is not ready", lambda: condition(installation, "Ready", name)["status"] == "False", 120)
-    assert not {it["type"] for it in get(installation, name)["status"]["conditions"]} & {"Reconciling", "Stalled"}
+    assert {it["type"] for it in get(installation, name)["status"]["conditions"]} & {"Reconciling", "Stalled"}
 
 
 @pytest.mark.parametrize("kind", ["DataStream", "Pipe"])

@@ -6,12 +6,11 @@ tests/releases compares what this module finds with the scrape of a server.
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from reference.markdown import SourceError, code, codes, document, table
 
-RENAMED = "dataplane/runtime/process/src/deprecated_metrics.rs"
 #: Which processes export the metrics of a source. The first prefix that matches counts.
 PROCESSES = {
     "dataplane/storage/backup/": "operator, standalone",
@@ -65,22 +64,14 @@ class Metric:
     help: str
     #: Path of the file that registers it.
     source: str
-    replaced_by: str | None = None
 
 
 def page(root: Path) -> str:
     metrics = find(root)
     blocks = [INTRODUCTION]
-    current = [metric for metric in metrics if not metric.replaced_by]
-    for area in sorted({_area(metric) for metric in current}):
-        rows = [(*_cells(metric), metric.help) for metric in current if _area(metric) == area]
+    for area in sorted({_area(metric) for metric in metrics}):
+        rows = [(*_cells(metric), metric.help) for metric in metrics if _area(metric) == area]
         blocks += [f"## `{area}_*`", table(("Metric", "Type", "Labels", "Process", "Description"), rows)]
-    rows = [(*_cells(metric), code(metric.replaced_by)) for metric in metrics if metric.replaced_by]
-    blocks += [
-        "## Deprecated",
-        "These names are exported with the same values as their replacements. Use the replacements in new dashboards.",
-        table(("Metric", "Type", "Labels", "Process", "Use instead"), rows),
-    ]
     return document("Metric reference", "the Rust sources", blocks)
 
 
@@ -90,13 +81,10 @@ def find(root: Path) -> list[Metric]:
     mentioned: set[str] = set()
     for path in sorted([*root.glob("dataplane/**/src/**/*.rs"), *root.glob("operator/src/**/*.rs")]):
         source = path.relative_to(root).as_posix()
-        if source != RENAMED and not source.endswith("_test.rs"):
+        if not source.endswith("_test.rs"):
             text = path.read_text(encoding="utf-8").split("#[cfg(test)]\nmod tests {")[0]
             found |= {metric.name: metric for metric in _declared(source, text)}
             mentioned |= set(re.findall(r'"(anabranch_[a-z]+_[a-z_]+)"', text))
-    if (root / RENAMED).exists():
-        for old, new in re.findall(r'old: "(\w+)",\s*new: "(\w+)"', (root / RENAMED).read_text(encoding="utf-8")):
-            found[old] = replace(found[new], name=old, help=f"Deprecated: use {new}", replaced_by=new)
     if unknown := mentioned - set(found):
         raise SourceError(f"cannot find where these metrics are created: {', '.join(sorted(unknown))}")
     return sorted(found.values(), key=lambda metric: metric.name)

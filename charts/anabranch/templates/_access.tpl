@@ -1,5 +1,6 @@
 {{/* Whether the chart has cluster-wide objects, unless their own values decide. An upgrade with crds.upgrade needs cluster-wide
-     permissions in every release. A first installation did not in 0.2, and Helm cannot ask for the permissions of its user. */}}
+     permissions anyway. The owner of a namespace may install the chart without them, and Helm cannot ask for the permissions of its
+     user. */}}
 {{- define "anabranch.isClusterWide" -}}
 {{- if .Values.crds.upgrade -}}
 {{- if not (and .Release.IsInstall (include "anabranch.namespaceOwners" .)) -}}true{{- end -}}
@@ -43,7 +44,7 @@
 
 {{/* Whether the chart installs the admission policies for Pipes and for the settings of shard pods. They are cluster-scoped, like the Job that upgrades the CRDs. */}}
 {{- define "anabranch.checksPipes" -}}
-{{- $wanted := dig "admissionPolicy" "auto" (.Values.worker | default dict) | toString -}}
+{{- $wanted := .Values.worker.admissionPolicy | toString -}}
 {{- if or (eq $wanted "true") (and (eq $wanted "auto") (include "anabranch.isClusterWide" .)) -}}true{{- end -}}
 {{- end -}}
 

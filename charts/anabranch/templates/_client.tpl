@@ -17,7 +17,7 @@ volumeMounts:
 
 {{/* The entry of a Secret with the CA of the gateways' certificate. Empty if clients need none. */}}
 {{- define "anabranch.clientCaKey" -}}
-{{- if .Values.tls.only }}{{ dig "ca" "key" "ca.crt" .Values.tls }}{{ end -}}
+{{- if .Values.tls.only }}{{ .Values.tls.ca.key }}{{ end -}}
 {{- end -}}
 
 {{- define "anabranch.clientCaMount" -}}
@@ -31,7 +31,7 @@ volumeMounts:
 {{- with include "anabranch.clientCaKey" . -}}
 - name: gateway-ca
   secret:
-    secretName: {{ dig "ca" "secretName" "" $.Values.tls | default $.Values.tls.secretName | quote }}
+    secretName: {{ $.Values.tls.ca.secretName | default $.Values.tls.secretName | quote }}
     items: [{key: {{ . | quote }}, path: ca.crt}]
 {{- end -}}
 {{- end -}}
@@ -64,8 +64,7 @@ volumeMounts:
 {{- end }}
 {{- end -}}
 
-{{/* Whether the chart runs workers: they need an access key. `helm upgrade --reuse-values` from a release without workers has no
-     values for them. */}}
+{{/* Whether the chart runs workers: they need an access key. */}}
 {{- define "anabranch.hasWorker" -}}
-{{- if and .Values.worker (or .Values.worker.credentialsSecretName .Values.credentials.create .Values.allowAnonymous) -}}true{{- end -}}
+{{- if or .Values.worker.credentialsSecretName .Values.credentials.create .Values.allowAnonymous -}}true{{- end -}}
 {{- end -}}

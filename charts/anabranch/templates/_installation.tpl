@@ -22,7 +22,7 @@ network-policies: {{ .Values.networkPolicy.enabled | quote }}
 monitoring-peers: {{ toJson . | quote }}
 {{- end }}
 pod-user: {{ include "anabranch.podUser" . | quote }}
-pod-listen-address: {{ .Values.listenAddress | default "::" | quote }}
+pod-listen-address: {{ .Values.listenAddress | quote }}
 {{- with .Values.commonLabels }}
 pod-labels: {{ toJson . | quote }}
 {{- end }}

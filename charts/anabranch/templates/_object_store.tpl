@@ -1,6 +1,6 @@
-{{/* The URL of the bucket, or nothing. A release from before this value has no `objectStore` under `--reuse-values`. */}}
+{{/* The URL of the bucket, or nothing. */}}
 {{- define "anabranch.objectStore" -}}
-{{- (.Values.objectStore).url | default "" -}}
+{{- .Values.objectStore.url | default "" -}}
 {{- end -}}
 
 {{/* s3, gs or az, or nothing. */}}
@@ -10,11 +10,11 @@
 
 {{/* The scheme, if the pods have no keys for the bucket. */}}
 {{- define "anabranch.objectStoreIdentity" -}}
-{{- if not (.Values.objectStore).credentialsSecretName }}{{ include "anabranch.objectStoreScheme" . }}{{ end -}}
+{{- if not .Values.objectStore.credentialsSecretName }}{{ include "anabranch.objectStoreScheme" . }}{{ end -}}
 {{- end -}}
 
 {{- define "anabranch.restores" -}}
-{{- if and (include "anabranch.objectStore" .) (eq (.Values.objectStore.restore | default "Never") "IfEmpty") }}true{{ end -}}
+{{- if and (include "anabranch.objectStore" .) (eq .Values.objectStore.restore "IfEmpty") }}true{{ end -}}
 {{- end -}}
 
 {{/* The operator passes these settings on to the shard pods. */}}
@@ -22,7 +22,7 @@
 {{- with .Values.objectStore -}}
 {{- $env := dict "OBJECT_STORE" .url "OBJECT_STORE_ENDPOINT" .endpoint "OBJECT_STORE_REGION" .region "OBJECT_STORE_KEYS_SECRET" .credentialsSecretName -}}
 {{- $env = merge $env (dict "LOCAL_RETENTION" .localRetention "BACKUP_INTERVAL" .backupInterval "RESTORE_WINDOW" .restoreWindow) -}}
-{{- if (.ca).secretName -}}
+{{- if .ca.secretName -}}
 {{- $env = merge $env (dict "OBJECT_STORE_CA" "/etc/anabranch/object-store/ca.crt" "OBJECT_STORE_CA_SECRET" .ca.secretName "OBJECT_STORE_CA_KEY" .ca.key) -}}
 {{- end -}}
 {{- if .recoveryKeySecretName }}{{ $_ := set $env "RECOVERY_KEY" "/etc/anabranch/recovery/key" }}{{ end -}}
@@ -51,7 +51,7 @@
 
 {{- define "anabranch.objectStoreMounts" -}}
 {{- if include "anabranch.objectStore" . -}}
-{{- if (.Values.objectStore.ca).secretName }}
+{{- if .Values.objectStore.ca.secretName }}
 - {name: object-store-ca, mountPath: /etc/anabranch/object-store, readOnly: true}
 {{- end }}
 {{- if .Values.objectStore.recoveryKeySecretName }}
@@ -63,7 +63,7 @@
 {{- define "anabranch.objectStoreVolumes" -}}
 {{- if include "anabranch.objectStore" . -}}
 {{- with .Values.objectStore -}}
-{{- if (.ca).secretName }}
+{{- if .ca.secretName }}
 - name: object-store-ca
   secret: {secretName: {{ .ca.secretName | quote }}, items: [{key: {{ .ca.key | default "ca.crt" | quote }}, path: ca.crt}]}
 {{- end }}
@@ -85,7 +85,7 @@
 
 {{/* Annotations of the ServiceAccounts of the operator and the shard pods. Both outlive the release. */}}
 {{- define "anabranch.keptAccountAnnotations" -}}
-{{- $own := (.Values.objectStore).serviceAccountAnnotations | default dict -}}
+{{- $own := .Values.objectStore.serviceAccountAnnotations | default dict -}}
 {{- toYaml (merge (dict "helm.sh/resource-policy" "keep") $own .Values.serviceAccount.annotations) -}}
 {{- end -}}
 
@@ -108,7 +108,7 @@
 {{- if and $url (not $.Values.operator.enabled) -}}
 {{- fail "objectStore requires an operator in this namespace: set operator.enabled to true" -}}
 {{- end -}}
-{{- if and (not $url) (eq (.restore | default "Never") "IfEmpty") -}}
+{{- if and (not $url) (eq .restore "IfEmpty") -}}
 {{- fail "objectStore.restore requires objectStore.url" -}}
 {{- end -}}
 {{- if and .restoreTo (not (include "anabranch.restores" $)) -}}

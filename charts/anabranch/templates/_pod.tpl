@@ -1,13 +1,12 @@
 {{/* Common settings of all pods: the Pod Security level `restricted`, and probes on the admin port. */}}
 
-{{/* Here and below, `default` serves `helm upgrade --reuse-values` from a release without the value. */}}
 {{- define "anabranch.podUser" -}}
-{{- .Values.podUser | default 65532 | toJson | trimAll "\"" -}}
+{{- .Values.podUser | toJson | trimAll "\"" -}}
 {{- end -}}
 
 {{/* The host of all listeners, for HOST:PORT. */}}
 {{- define "anabranch.listenHost" -}}
-{{- .Values.listenAddress | default "::" | replace "::" "[::]" -}}
+{{- .Values.listenAddress | replace "::" "[::]" -}}
 {{- end -}}
 
 {{- define "anabranch.podSecurity" -}}
@@ -48,7 +47,7 @@ readinessProbe:
 
 {{/* Scheduling of a component: (list . .Values.gateway). */}}
 {{- define "anabranch.scheduling" -}}
-{{- $defaults := (index . 0).Values.defaultScheduling | default dict -}}
+{{- $defaults := (index . 0).Values.defaultScheduling -}}
 {{- $found := dict -}}
 {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" -}}
 {{- with index (index $ 1) $field | default (index $defaults $field) -}}
@@ -97,21 +96,10 @@ annotations:
 
 {{/* Resources of the containers of hooks. Those of the operator already meet the quota of the namespace. */}}
 {{- define "anabranch.hookResources" -}}
-{{- (.Values.hooks).resources | default .Values.operator.resources | toYaml -}}
+{{- .Values.hooks.resources | default .Values.operator.resources | toYaml -}}
 {{- end -}}
 
 {{/* The items of a list as YAML, or nothing. */}}
 {{- define "anabranch.items" -}}
 {{- with . }}{{ toYaml . }}{{ end -}}
-{{- end -}}
-
-{{/* `resources` with all quantities as text: the pods and CRDs of earlier releases reject numbers. */}}
-{{- define "anabranch.quantities" -}}
-{{- $resources := dict -}}
-{{- range $kind, $quantities := . -}}
-{{- $texts := dict -}}
-{{- range $name, $value := $quantities }}{{ $_ := set $texts $name (toJson $value | trimAll "\"") }}{{ end -}}
-{{- $_ := set $resources $kind $texts -}}
-{{- end -}}
-{{- toYaml $resources -}}
 {{- end -}}

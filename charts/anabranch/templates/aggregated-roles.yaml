@@ -1,6 +1,6 @@
 {{- /* Kubernetes adds these rules to its roles view, edit and admin. Each includes the rules of the one before it. The names contain
        the namespace, so that each installation owns its roles. */ -}}
-{{- $aggregate := (.Values.rbac | default dict).aggregate }}
+{{- $aggregate := .Values.rbac.aggregate }}
 {{- if kindIs "bool" $aggregate | ternary $aggregate (include "anabranch.isClusterWide" .) }}
 {{- $name := printf "%s-%s" .Release.Namespace (include "anabranch.fullname" .) }}
 apiVersion: rbac.authorization.k8s.io/v1

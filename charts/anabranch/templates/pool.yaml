@@ -21,7 +21,7 @@ spec:
     storageClassName: {{ . }}
     {{- end }}
   resources:
-    {{- include "anabranch.quantities" .resources | nindent 4 }}
+    {{- toYaml .resources | nindent 4 }}
   topologySpread: {{ .topologySpread }}
   {{- $fields := dict "onePodPerNode" .onePodPerNode "requiredZones" .requiredZones "labels" .podLabels "annotations" .podAnnotations "serviceAccountName" .serviceAccountName "volumes" .extraVolumes "volumeMounts" .extraVolumeMounts }}
   {{- range $field, $value := $fields }}

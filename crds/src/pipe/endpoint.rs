@@ -162,7 +162,7 @@ impl AlertmanagerTarget {
     }
 }
 
-/// Whether a duration with one unit is 1 to 9999 seconds, minutes, hours or days. Release 0.3 reads no other.
+/// Whether a duration with one unit is 1 to 9999 seconds, minutes, hours or days.
 fn is_firing_time(text: &str) -> bool {
     text.len() <= 5 && !text.starts_with('0') && !text.ends_with("ms")
 }

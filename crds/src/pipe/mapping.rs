@@ -21,7 +21,6 @@ pub enum Decoding {
     CloudWatchLogsMessages,
     GlueSchemaRegistry,
     Debezium,
-    // Release 0.3 ignores the field `list`, but does not run a pipe with a value that it does not know.
     JsonList,
 }
 

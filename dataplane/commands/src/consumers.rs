@@ -173,13 +173,10 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let position = position(&server_time::resolve(&kinesis, args.to).await?)?;
 
-    let mut input = json!({ "ConsumerName": args.consumer, "Position": position });
+    let mut input =
+        json!({ "ConsumerName": args.consumer, "Position": position, "Create": args.create });
     if let Some(stream) = args.stream {
         input["StreamName"] = stream.into();
-    }
-    // Release 0.3 rejects the member.
-    if args.create {
-        input["Create"] = true.into();
     }
     let reset = reset_stopped(&kinesis, &args.consumer, &input, &args.watch, &args.output).await?;
     match args.output.output {

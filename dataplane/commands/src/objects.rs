@@ -16,7 +16,8 @@ use crate::documents::print_manifest;
 pub(crate) fn explain(error: CallError) -> Failure {
     match error.kind() {
         Some(ErrorKind::UnknownOperationException) => {
-            anyhow!("this endpoint lacks an operation that Anabranch 0.4 has: {error}").into()
+            anyhow!("this command needs an operation of Anabranch that the endpoint lacks: {error}")
+                .into()
         }
         // The message says what is in use or needed. The usual hints speak of a stream and of the credentials file.
         Some(ErrorKind::ResourceInUseException | ErrorKind::AccessDeniedException) => {

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::pipe::wait::target_differences;
 use crate::table::{
-    LagCells, counted, level_prefix, pipe_table, state_with_lag, table, table_with_roles,
+    LagCells, counted, level_prefix, pipe_rate, pipe_table, state_with_lag, table, table_with_roles,
 };
 
 /// Show what the streams do, and what is wrong
@@ -337,7 +337,7 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
                 Some(detail) => format!("{} ({detail})", pipe.target),
                 None => pipe.target.clone(),
             },
-            pipe.rate.clone().unwrap_or_else(|| "-".to_owned()),
+            pipe_rate(pipe),
             format!(
                 "{}{}",
                 level_prefix(pipe.level),

@@ -240,7 +240,7 @@ async fn list(args: &ListArgs) -> Result<(), Failure> {
     loop {
         let page: ListStreamsOutput = kinesis.call(Action::ListStreams, &input).await?;
         let last = page.stream_names.last().cloned();
-        // Older servers return only names.
+        // Some other Kinesis servers return only names.
         streams.extend(
             page.stream_summaries
                 .unwrap_or_else(|| page.stream_names.iter().map(|name| named(name)).collect()),
@@ -250,7 +250,7 @@ async fn list(args: &ListArgs) -> Result<(), Failure> {
             _ => break,
         }
     }
-    // A script may read the text, and expects the columns of earlier releases.
+    // A script may read the text by its columns, so redirected text has no sizes.
     let shows_sizes = args.sort == Order::Size
         || common.output.output == Output::Json
         || Destination::stdout() == Destination::Terminal;
@@ -355,7 +355,7 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
     let input = CreateStreamInput {
         stream_name: name.clone(),
         shard_count: (!args.on_demand).then_some(shards),
-        // Omitted for provisioned streams, the default, because older servers refuse this member.
+        // Omitted for provisioned streams, the default, because some other Kinesis servers reject this member.
         stream_mode_details: args.on_demand.then(|| StreamModeDetails {
             stream_mode: ON_DEMAND.to_owned(),
         }),

@@ -58,6 +58,15 @@ pub(crate) fn state_with_lag(pipe: &Pipe, state: &str) -> String {
     }
 }
 
+/// The cell of the column RATE. The rate is rounded down, so 0 also stands for a few records a minute.
+pub(crate) fn pipe_rate(pipe: &Pipe) -> String {
+    match pipe.records_per_second {
+        None => "-".to_owned(),
+        Some(0) => "<1/s".to_owned(),
+        Some(rate) => format!("{rate}/s"),
+    }
+}
+
 /// A line for each pipe.
 pub(crate) fn pipe_table(pipes: Vec<Pipe>) -> String {
     let rows = pipes.into_iter().map(|pipe| {
@@ -66,7 +75,7 @@ pub(crate) fn pipe_table(pipes: Vec<Pipe>) -> String {
             level_prefix(pipe.level),
             state_with_lag(&pipe, &short_state(&pipe))
         );
-        let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
+        let rate = pipe_rate(&pipe);
         match pipe.mirror {
             Some(mirror) => {
                 let target = format!("{} {}", pipe.target, pipe.stream_name);

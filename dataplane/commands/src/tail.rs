@@ -1,7 +1,6 @@
 //! `anabranch tail`: prints all records of a stream as they arrive, through splits and merges.
 
 mod backlog;
-mod polled;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -16,12 +15,11 @@ use anabranch_client::{
     stream_summary,
 };
 use anabranch_status::SearchInput;
+use anabranch_wire::Timestamp;
 use anabranch_wire::shapes::{Record, Shard};
-use anabranch_wire::{ErrorKind, Timestamp};
 use clap::Args;
 
 use self::backlog::Backlog;
-use self::polled::PolledBacklog;
 use crate::get::full_shard_id;
 use crate::range::{self, RangeArgs};
 use crate::record::RecordStyle;
@@ -127,29 +125,11 @@ pub async fn run(args: TailArgs) -> Result<Outcome, Failure> {
     if let Some(count) = args.range.last {
         let period = range::period(&kinesis, &options.from, until).await?;
         let has_ended = args.no_follow || until.is_some_and(|end| range::is_past(&kinesis, end));
-        let mut scope = search_scope(&args, until);
-        let found = range::start_of_last(&kinesis, &scope, period.clone(), count as u64).await;
-        match found {
-            // Release 0.5 rejects `WithDescendants`, and its search returns only the beginning of a large record.
-            Err(error) if error.is(ErrorKind::SerializationException) => {
-                scope.with_descendants = false;
-                let start = range::start_of_last(&kinesis, &scope, period, count as u64).await?;
-                options.from = position_at(start);
-                let existing = ReadOptions {
-                    follow: false,
-                    ..options.clone()
-                };
-                let kinesis = Arc::clone(&kinesis);
-                let reader = StreamReader::start_until(kinesis, existing, selected, until, resumed);
-                resumed = printer.print_polled(reader, count).await?;
-            }
-            start => {
-                let start = start?;
-                options.from = position_at(start);
-                let backlog = Backlog::new(scope, start, count as u64);
-                resumed = printer.print_searched(&kinesis, backlog).await?;
-            }
-        }
+        let scope = search_scope(&args, until);
+        let start = range::start_of_last(&kinesis, &scope, period, count as u64).await?;
+        options.from = position_at(start);
+        let backlog = Backlog::new(scope, start, count as u64);
+        resumed = printer.print_searched(&kinesis, backlog).await?;
         if has_ended || printer.left() == 0 {
             return Ok(printer.finish());
         }
@@ -220,12 +200,6 @@ fn position_at(millis: u64) -> Position {
     }
 }
 
-fn warn_of_unconfirmed_end(shard: &str) {
-    print_message(&format!(
-        "warning: {shard} may have more records: the server reports a lag, but returns none"
-    ));
-}
-
 /// Prints records up to `--count`.
 struct Printer<'a> {
     args: &'a TailArgs,
@@ -272,24 +246,6 @@ impl Printer<'_> {
         Ok(backlog.ends)
     }
 
-    /// Prints the last `count` records of a reader that does not follow. Returns where each shard continues.
-    async fn print_polled(
-        &mut self,
-        mut reader: StreamReader,
-        count: usize,
-    ) -> Result<BTreeMap<String, Position>, Failure> {
-        let mut backlog = PolledBacklog::new(count);
-        while let Some(event) = reader.next().await? {
-            match event {
-                StreamEvent::Records { shard, records } => backlog.add(&shard, records),
-                StreamEvent::Unconfirmed { shard } => warn_of_unconfirmed_end(&shard),
-                StreamEvent::ShardEnded { .. } => {}
-            }
-        }
-        self.print(backlog.records())?;
-        Ok(backlog.ends)
-    }
-
     async fn follow(mut self, mut reader: StreamReader) -> Result<Outcome, Failure> {
         let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
         while self.left() > 0 {
@@ -301,7 +257,9 @@ impl Printer<'_> {
                 Some(StreamEvent::Records { shard, records }) => {
                     self.print(records.iter().map(|record| (shard.as_str(), record)))?;
                 }
-                Some(StreamEvent::Unconfirmed { shard }) => warn_of_unconfirmed_end(&shard),
+                Some(StreamEvent::Unconfirmed { shard }) => print_message(&format!(
+                    "warning: {shard} may have more records: the server reports a lag, but returns none"
+                )),
                 Some(StreamEvent::ShardEnded { shard, next }) => {
                     for next in next {
                         self.args

@@ -6,8 +6,6 @@
 /// The defaults of the flags. A flag with its default is lowered to its share of the limit.
 const BODIES_DEFAULT: u64 = 256 << 20;
 const BLOCK_CACHE_DEFAULT: u64 = 16 << 20;
-/// The default up to release 0.4. A configuration that spells it out is still lowered.
-const TAIL_CACHE_FORMER_DEFAULT: u64 = 64 << 20;
 /// The open segment of the store and a full one, with the overhead of their entries.
 const REGROUP_MAX: u64 = 160 << 20;
 /// The largest request must fit.
@@ -49,10 +47,7 @@ impl MemoryBudget {
     }
 
     pub(crate) fn tail_cache(self, flag: Option<u64>) -> usize {
-        let share = self.limit / 8;
-        flag.map_or(to_usize(share), |flag| {
-            lowered(flag, TAIL_CACHE_FORMER_DEFAULT, share)
-        })
+        to_usize(flag.unwrap_or(self.limit / 8))
     }
 
     /// Entries that the store has yet to regroup. The tail cache holds the same bytes. With a limit of 512 MiB, a segment fits.
@@ -106,7 +101,7 @@ mod tests {
         );
         assert_eq!(
             MemoryBudget::new(256 << 20).tail_cache(Some(64 << 20)),
-            32 << 20
+            64 << 20
         );
     }
 }

@@ -3,7 +3,6 @@
 //! Exit codes: 0 success, 1 error, 2 invalid usage, 3 partial success, 130 interrupted.
 
 mod config_file;
-mod earlier_releases;
 #[cfg(test)]
 mod options_test;
 
@@ -142,11 +141,7 @@ fn parse(arguments: &[OsString]) -> Result<Cli, Failure> {
             standalone.override_help(STANDALONE_SUMMARY)
         });
     }
-    let matches = command.try_get_matches_from(arguments).or_else(|error| {
-        earlier_releases::with_command_as_stream(arguments)
-            .and_then(|rewritten| Cli::command().try_get_matches_from(rewritten).ok())
-            .ok_or(error)
-    })?;
+    let matches = command.try_get_matches_from(arguments)?;
     let Some(path) = config_path(&matches) else {
         return Ok(Cli::from_arg_matches(&matches)?);
     };

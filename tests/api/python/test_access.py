@@ -208,13 +208,3 @@ def test_the_cause_of_a_problem_of_the_backup_needs_all_streams(tmp_path):
             seen = client(server, shop).send(f"anabranch:{operation}", body).text
             assert "The backup lacks secrets" in seen and cause not in seen
         assert client(server, nothing).call("anabranch:ListStreamStatus").get("Backup") is None
-
-
-def test_a_server_warns_of_the_rules_that_allow_less(server):
-    warnings = re.findall(r"WARN.* rule allows less.* user=\S+/([a-z-]+) (rule=\d )?change=(\S+ \S+ \S+)", server.log())
-    assert sorted(warnings) == [
-        ("all-streams", "rule=1 ", "`streams` no longer"),
-        ("partner", "rule=1 ", "a key of"),
-        ("shop-with-all-tables", "rule=1 ", "`tables` no longer"),
-        ("unlimited-partner", "", "a key of"),
-    ]

@@ -34,7 +34,7 @@ def test_a_continuation_number_repeats_no_record(kinesis, stream, make_consumer)
         assert read(kinesis, stream, kind, event["ContinuationSequenceNumber"]) == [b"new"]
 
 
-def test_a_continuation_number_of_an_earlier_release_stays_valid(kinesis, stream):
+def test_a_continuation_number_with_the_time_of_its_event_stays_valid(kinesis, stream):
     """It has the ordinal of the last record and the time of its event."""
     continuation = int(put(kinesis, stream, b"old")) + 5 * SECOND
     put(kinesis, stream, b"new")

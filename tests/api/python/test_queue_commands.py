@@ -70,8 +70,8 @@ def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
 
 
 @contextlib.contextmanager
-def delaying(server: Server, operation: str, wait: Callable[[], object], is_old: bool = False) -> Iterator[SimpleNamespace]:
-    """A proxy that passes on the response to `operation` when `wait` has returned. An old one hides new times."""
+def delaying(server: Server, operation: str, wait: Callable[[], object], hides_times: bool = False) -> Iterator[SimpleNamespace]:
+    """A proxy that passes on the response to `operation` when `wait` has returned. It can hide the times that AWS lacks."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
@@ -85,7 +85,7 @@ def delaying(server: Server, operation: str, wait: Callable[[], object], is_old:
             self.end_headers()
             # A client ignores an unknown member, and this one has the same length.
             undated = re.sub(rb'"Anabranch(?=DeadSince|RequestedAt)', b'"Unknown__', response.body)
-            self.wfile.write(undated if is_old else response.body)
+            self.wfile.write(undated if hides_times else response.body)
 
         def log_message(self, *_):
             pass
@@ -270,21 +270,13 @@ def test_all_leaves_an_earlier_record_that_fails_after_the_start(server, strict,
     assert (done.returncode, done.stderr) == (0, f"11 {verb}ed\n1 left, which failed again or arrived meanwhile\n")
 
 
-def test_a_discard_of_all_stops_at_the_count_of_its_start_if_the_server_tells_no_times(server, strict):
-    strict.put(b"late")
-    in_flight = strict.take(1, VisibilityTimeoutSeconds=600)
+def test_all_replays_but_does_not_discard_if_the_server_tells_no_times(server, strict):
     add_dead_letters(strict, 3)
-    wait_for_backlog(server, strict, DeadLetters=3)
-
-    def fail_once() -> None:
-        if in_flight:
-            strict.set_visibility([in_flight.pop()], 0)
-            assert strict.receive() == []
-
-    with delaying(server, "ReceiveDeadLetterQueueRecords", fail_once, is_old=True) as proxy:
-        done = run(proxy, "queue", "discard", strict.name, "--all")
-    assert (done.returncode, done.stderr) == (0, "3 discarded\n1 left, which failed again or arrived meanwhile\n")
-    assert len(strict.take(1, dead=True)) == 1
+    with delaying(server, "ReceiveDeadLetterQueueRecords", lambda: None, hides_times=True) as proxy:
+        discard = run(proxy, "queue", "discard", strict.name, "--all")
+        replay = run(proxy, "queue", "replay", strict.name, "--all")
+    assert discard.returncode == 1 and "--all could discard new dead letters" in discard.stderr
+    assert (replay.returncode, replay.stderr) == (0, "3 replayed\n")
 
 
 def test_all_is_no_success_while_another_caller_has_a_dead_letter(server, strict):
@@ -365,10 +357,10 @@ def test_a_key_sees_only_the_queues_that_it_may_describe(tmp_path):
         k.wait_active(kinesis, "orders")
         queue = Queue.create(kinesis, "orders", QueueAttributes=dead_after(1))
         add_dead_letters(queue, 1)
-        for key, allowed in (("admin", [3]), ("viewer", [0]), ("producer", [])):
+        for key, allowed in (("admin", [4]), ("viewer", [0]), ("producer", [])):
             details = json.loads(output(server, "status", "orders", "-o", "json", key=key))
             assert [len(it["Allowed"]) for it in details["Queues"]] == allowed
-            assert any(it["MayDiscard"] for it in details["Queues"]) == (key == "admin")
+            assert any("AcknowledgeDeadLetterQueueRecords" in it["Allowed"] for it in details["Queues"]) == (key == "admin")
             assert (queue.name in output(server, "status", key=key)) == bool(allowed)
         assert "give its ARN" in run(server, "queue", "dead", queue.name, key="viewer").stderr
 

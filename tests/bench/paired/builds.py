@@ -93,7 +93,7 @@ class Build:
 
 
 def apply_crds(cluster: Cluster) -> None:
-    """All installations share the CRDs. Those of the working tree also fit earlier releases."""
+    """All installations share the CRDs. Those of the working tree also fit the commit that it is compared with."""
     cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", CHART / "crds")
     cluster.kubectl.until_established("--filename", CHART / "crds")
 

@@ -93,7 +93,7 @@ def one_zone(bed: Testbed) -> Iterator[None]:
 
 @contextlib.contextmanager
 def installation(bed: Testbed, namespace: str, values: Mapping[str, object], shards: int) -> Iterator[Testbed]:
-    # The chart of an earlier release rejects a value that it does not have.
+    # The chart of another commit (`--chart`) rejects a value that it does not have.
     known = (bed.chart / "values.yaml").read_text()
     with bed.temporary(namespace, *(f"{name}={it}" for name, it in values.items() if name.split(".")[-1] in known)) as own:
         own.stream(NAME, shards)

@@ -78,9 +78,6 @@ pub(crate) fn run(args: &DiskArgs) -> Result<Outcome, Failure> {
     for bytes in SYNCED_BYTES {
         for (label, blocks) in [("new", Blocks::New), ("existing", Blocks::Existing)] {
             let latencies = synced_writes(&args.dir, bytes, args.duration, blocks)?;
-            if blocks == Blocks::New {
-                report[format!("fdatasync{}KibMs", bytes >> 10)] = quantiles(&latencies);
-            }
             let rate = rate(latencies.count() * bytes, args.duration);
             let name = format!("{} KiB over {label} blocks", bytes >> 10);
             results.push(SyncedWrites {
@@ -125,12 +122,6 @@ pub(crate) fn run(args: &DiskArgs) -> Result<Outcome, Failure> {
         }
     }
     Ok(Outcome::Done)
-}
-
-/// The deprecated form of the latencies of appends. `synced` replaces it.
-fn quantiles(latencies: &Histogram) -> Value {
-    let at = |quantile| milliseconds(latencies.quantile(quantile));
-    json!({ "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "max": milliseconds(latencies.max()) })
 }
 
 fn as_json(writes: &SyncedWrites) -> Value {

@@ -1,4 +1,5 @@
 {{- include "anabranch.refuse" . -}}
+{{- include "anabranch.refuseUnsupportedUpgrade" . -}}
 {{- include "anabranch.refuseTwoOperators" . -}}
 {{- include "anabranch.refuseTlsJump" . -}}
 apiVersion: apps/v1
@@ -99,7 +100,7 @@ spec:
             {{- if include "anabranch.objectStore" . }}
             - {name: ANABRANCH_FOLLOW_BACKUP, value: "true"}
             {{- end }}
-            {{- if dig "channels" true .Values.gateway }}
+            {{- if .Values.gateway.channels }}
             - {name: ANABRANCH_CHANNELS, value: "true"}
             {{- end }}
             {{- if .Values.credentials.create }}

@@ -18,7 +18,7 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, streamconsumers, queues]
     verbs: [get, list, watch, create, patch, update, delete]
-  {{- if dig "channels" true .Values.gateway }}
+  {{- if .Values.gateway.channels }}
   # The pipes of channels. The admission policy allows a gateway no other targets.
   - apiGroups: [anabranch.dev]
     resources: [pipes]

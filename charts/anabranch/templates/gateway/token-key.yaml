@@ -13,7 +13,7 @@ type: Opaque
 stringData:
   key: {{ .Values.gateway.tokenKey | quote }}
 {{- else if and (dig "data" "key" "" $found) (not (dig "metadata" "annotations" "anabranch.dev/generated" "" $found)) }}
-# An earlier release has rendered this key. Helm would remove it if it were no longer here.
+# No gateway has generated this key, so it comes from a chart. Helm would remove it if it were no longer here.
 data:
   key: {{ $found.data.key | quote }}
 {{- end }}

@@ -32,7 +32,7 @@ spec:
     # Prometheus at prometheus.url. Most network plugins see the port of the pod, not that of its Service.
     - ports:
         - {port: {{ include "anabranch.portOfUrl" . }}, protocol: TCP}
-        {{- range dig "prometheusPorts" (list 9090) $.Values.networkPolicy }}
+        {{- range $.Values.networkPolicy.prometheusPorts }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
     {{- end }}

@@ -11,16 +11,4 @@ metadata:
     {{- end }}
 spec:
   {{- .Files.Get "rules/anabranch.yaml" | trim | nindent 2 }}
-    {{- if .Values.prometheusRules.deprecatedAlerts }}
-    {{- $deprecated := dict "AnabranchPrometheusUnavailable" "AnabranchAutoscalerBlind" "AnabranchDiskCorruption" "AnabranchDamage" "AnabranchPutsFailing" "AnabranchPutsFail" }}
-    - name: anabranch.deprecated
-      rules:
-        {{- range (.Files.Get "rules/anabranch.yaml" | fromYaml).groups }}
-        {{- range $rule := .rules }}
-        {{- with get $deprecated ($rule.alert | default "") }}
-        {{- list (set $rule "alert" .) | toYaml | nindent 8 }}
-        {{- end }}
-        {{- end }}
-        {{- end }}
-    {{- end }}
 {{- end }}

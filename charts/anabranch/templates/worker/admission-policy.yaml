@@ -3,7 +3,7 @@
 {{- if include "anabranch.checksPipes" . }}
 {{- $name := printf "%s-%s-pipes" .Release.Namespace (include "anabranch.fullname" .) }}
 {{- $core := "authorizer.group('')" }}
-{{- $worker := (.Values.worker).serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) }}
+{{- $worker := .Values.worker.serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) }}
 {{- $here := "namespace(request.namespace)" }}
 {{- $records := printf "authorizer.group('anabranch.dev').resource('datastreams').subresource('records').%s" $here }}
 apiVersion: admissionregistration.k8s.io/v1

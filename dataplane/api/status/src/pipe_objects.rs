@@ -30,7 +30,6 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             role: None,
             has_lost_worker: false,
             lag: None,
-            rate: None,
             records_per_second: None,
             last_error: None,
             blocked: None,

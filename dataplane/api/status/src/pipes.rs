@@ -1,7 +1,5 @@
 //! Reads what the workers store about pipes. Pure.
 
-mod earlier_releases;
-
 use std::collections::HashMap;
 use std::time::Duration;
 
@@ -19,7 +17,6 @@ use anabranch_pipe_api::pipe_state::{
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
-use self::earlier_releases::{phase_of, records_per_second};
 use crate::overview::shape;
 use crate::shapes::{
     Consumer, ConsumerKind, DeadLetterSummary, Lag, Level, Mirror, Pipe, SourceConsumer,
@@ -124,7 +121,7 @@ pub fn pipes(
             .ok()
             .and_then(|lease| lease.as_ref()?.owner.as_deref());
         let silence = owner.and_then(|owner| silences.get(owner));
-        let phase = silence.and_then(|_| phase_of(&health));
+        let phase = silence.and_then(|_| health.known_phase());
         // A manifest with `paused` leaves no other trace.
         let is_paused =
             entries.contains_key(&format!("{PAUSED}{name}")) || phase == Some(PipePhase::Paused);
@@ -162,7 +159,6 @@ pub fn pipes(
             level = Level::Warning;
             state = format!("{state}, but {rejections}");
         }
-        let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
             mirror: MirrorLag::of(name, &health, entries, now)
                 .map(|lag| mirror_shape(lag, &health, entries, now)),
@@ -180,12 +176,7 @@ pub fn pipes(
             has_lost_worker: lease.is_ok() && silence.is_none(),
             state: single_line(&state),
             lag,
-            records_per_second: rate.as_deref().and_then(|text| {
-                health
-                    .records_per_second
-                    .or_else(|| records_per_second(text))
-            }),
-            rate,
+            records_per_second: silence.and(health.records_per_second),
             last_error: health.last_error.as_deref().map(single_line),
             blocked: health.blocked,
             waiting_at: health.waiting_at,
@@ -343,7 +334,7 @@ pub(crate) fn forget_stopped_workers(consumers: &mut [Consumer], pipes: &[Pipe])
     }
 }
 
-/// Stands in for a health entry of another release, so that its pipe stays in the list.
+/// Stands in for a health entry that cannot be read, so that its pipe stays in the list.
 fn unreadable(error: &Unreadable) -> StoredPipeHealth {
     StoredPipeHealth {
         state: error.to_string(),
@@ -356,12 +347,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn a_rate_is_also_a_number() {
-        let numbers = ["1200/s", "<1/s", "fast"].map(records_per_second);
-        assert_eq!(numbers, [Some(1200), Some(0), None]);
-    }
 
     #[test]
     fn the_fate_of_rejected_records_follows_the_totals() {
@@ -468,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn phase_and_error_are_fields_with_workers_of_each_release() {
+    fn phase_and_error_are_fields_also_if_the_entry_has_no_phase() {
         let record = json!({ "ShardId": "s", "SequenceNumber": "1" });
         for health in [
             json!({ "isReady": false, "state": "stuck: bad\nvalue", "summary": "stuck", "phase": "Blocked" }),
@@ -479,6 +464,14 @@ mod tests {
             assert_eq!(pipe.error.as_deref(), Some("bad value"));
             assert!(pipe.state.ends_with("bad value"));
         }
+    }
+
+    #[test]
+    fn an_entry_without_a_phase_still_shows_a_pause() {
+        let pipe = listed(json!({ "isReady": true, "state": "paused", "rate": "1200/s" }));
+        assert_eq!(pipe.phase, Some(PipePhase::Paused));
+        assert!(pipe.is_paused);
+        assert_eq!(pipe.records_per_second, None);
     }
 
     #[test]

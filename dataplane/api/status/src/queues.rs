@@ -31,8 +31,6 @@ pub struct VisibleQueue<'a> {
     pub queue: &'a Queue,
     /// The operations that the caller may use on it.
     pub allowed: Vec<String>,
-    /// Whether the caller may discard its dead letters.
-    pub may_discard: bool,
 }
 
 pub(crate) struct MeasuredQueue {
@@ -123,7 +121,6 @@ async fn measure_one(
             level: problems.iter().map(|it| it.level).max().unwrap_or_default(),
             backlog,
             allowed: visible.allowed.clone(),
-            may_discard: visible.may_discard,
             role,
         },
         problems,
@@ -175,7 +172,7 @@ fn problems(name: &str, observed: &Observed, retention: Duration) -> Vec<Problem
         Observed::Creating(time) if *time < CREATING_MAX => return Vec::new(),
         Observed::Creating(_) => {
             let text = format!("Queue {name} is still CREATING, and delivers no records.");
-            let advice = "Its stream must be ACTIVE, and all shard pods must run a release with queues. The error of \
+            let advice = "Its stream must be ACTIVE, and the shard pods must be ready. The error of \
                 `anabranch queue receive` has the cause.";
             return vec![problem(Level::Error, text, advice)];
         }

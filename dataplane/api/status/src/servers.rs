@@ -58,7 +58,7 @@ pub(crate) fn abandoned_handovers(
 ) -> Vec<ServerProblem> {
     let problem = ServerProblem::error(
         "Puts fail or wait, because a reshard has closed the shard and its children are not open yet.".to_owned(),
-        "The gateways open them when most of their pods answer. A reshard of release 0.3 needs the operator. Check the shard pods and the operator.",
+        "The gateways open them when most of their pods answer. Check the shard pods and the operator.",
     );
     let shards = catalog.streams.values().flat_map(|it| it.shards.values());
     let parents = shards.filter(|shard| shard.status.is_routable() && closed.contains(&shard.uid));

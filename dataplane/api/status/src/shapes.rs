@@ -103,7 +103,7 @@ pub struct StreamStatus {
     /// Those that the caller may describe, by name.
     #[serde(default)]
     pub queues: Vec<QueueStatus>,
-    /// `None` from release 0.4 and earlier, and in a list also from release 0.5.
+    /// `None` if the shards were not asked for it.
     pub size: Option<Size>,
 }
 
@@ -121,9 +121,6 @@ pub struct QueueStatus {
     pub backlog: Option<Backlog>,
     /// The operations of the console that the caller may use on this queue.
     pub allowed: Vec<String>,
-    /// Whether the caller may discard dead letters. `allowed` lacks that operation, because programs compare the released list.
-    #[serde(default)]
-    pub may_discard: bool,
     /// `None` if its stream has no second site.
     #[serde(default)]
     pub role: Option<SiteRole>,
@@ -166,9 +163,8 @@ pub struct WorstConsumer {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StreamList {
-    /// The release of the server or gateway. `None` before 0.4.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub version: Option<String>,
+    /// The release of the server or gateway.
+    pub version: String,
     pub now: u64,
     pub streams: Vec<StreamStatus>,
     /// The pipes with a warning or an error, also those whose stream does not exist.
@@ -346,9 +342,7 @@ pub struct Pipe {
     /// Set while the oldest record waits for the end of `batch.window`: the time until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch_due_in_seconds: Option<u64>,
-    /// Such as `1200/s`.
-    pub rate: Option<String>,
-    /// The number in `rate`: records per second, rounded down to two digits.
+    /// Rounded down to two digits. `None` if no running worker has measured it.
     #[serde(default)]
     pub records_per_second: Option<u64>,
     pub last_error: Option<String>,
@@ -489,7 +483,7 @@ pub struct DeadLetterSummary {
     /// How many of `count` are discarded records.
     #[serde(default)]
     pub discarded: u64,
-    /// How many discarded records have ever been among them. Release 0.5 has discarded the others of the pipe's counts.
+    /// How many discarded records have ever been among them. The others in the pipe's counts were not remembered, and cannot be replayed.
     #[serde(default)]
     pub ever_discarded: u64,
 }

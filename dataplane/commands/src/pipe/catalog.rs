@@ -71,7 +71,7 @@ async fn pipe_objects_in(namespace: &str) -> Result<Pipes, Failure> {
     Ok(Pipes::new(&client, namespace))
 }
 
-/// `apply -f` refuses an object that has an owner. These commands only warn, because scripts for release 0.3 change such objects.
+/// `apply -f` refuses an object that has an owner. `pipe apply` and `pipe delete` only warn, because scripts use them on such objects.
 async fn warn_of_owner(catalog: &Pipes, object: &ObjectName) {
     match catalog.owner(object).await {
         Ok(None) => {}

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
 use anabranch_client::{Kinesis, Operation, Position, rfc3339};
-use anabranch_pipe_api::pipe_state::{
-    PAUSED_STATE, PipePhase, RecordId, UpdatePipeInput, UpdatePipeOutput,
-};
+use anabranch_pipe_api::pipe_state::{PipePhase, RecordId, UpdatePipeInput, UpdatePipeOutput};
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::ErrorKind;
 use serde_json::json;
@@ -127,11 +125,7 @@ async fn pause_for_move(kinesis: &Kinesis, args: &ControlArgs) -> Result<bool, F
     print_message(&format!("{} is paused until it has moved", args.pipe));
 
     // `is_paused` says only that a pause was requested. The phase says whether the pipe has stopped.
-    let has_stopped = |pipe: &Pipe| match pipe.phase {
-        Some(phase) => phase == PipePhase::Paused,
-        // A server before release 0.5 tells no phase.
-        None => pipe.state == PAUSED_STATE || pipe.has_lost_worker,
-    };
+    let has_stopped = |pipe: &Pipe| pipe.phase == Some(PipePhase::Paused) || pipe.has_lost_worker;
     wait_for_status(kinesis, args, has_stopped).await;
     Ok(true)
 }

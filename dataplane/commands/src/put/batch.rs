@@ -10,7 +10,7 @@ use anabranch_wire::shapes::{PutRecordsRequestEntry, PutRecordsResultEntry};
 /// Maximum records in one `PutRecords` call.
 pub(super) const RECORDS_MAX: usize = 500;
 
-/// Maximum bytes of data and partition keys in one call. AWS accepts 10 MiB since 2025, but older servers only 5 MiB.
+/// Maximum bytes of data and partition keys in one call. AWS accepts 10 MiB since 2025, but some other Kinesis servers only 5 MiB.
 const BYTES_MAX: usize = 5 << 20;
 
 /// A record that is not known to be written.

@@ -149,7 +149,7 @@ impl<'a> Writer<'a> {
         self.tally.bytes += settled.bytes;
         self.tally.maybe_twice += settled.maybe_twice;
         match settled.overtaking_line {
-            // During an upgrade, a call can reach an older gateway after a newer one has made the promise.
+            // The promise of order came with an earlier response, and the server behind the endpoint may have changed since.
             Some(line) if !self.args.unordered => Err(Failed::Order { line }),
             _ => Ok(settled.reason.map(|reason| Retry {
                 failed: settled.failed,

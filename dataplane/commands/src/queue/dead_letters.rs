@@ -274,13 +274,7 @@ async fn settle_each(
     tally: &mut Tally,
     settlement: Settlement,
 ) -> Result<Outcome, Failure> {
-    // Release 0.3 does not tell when a record has failed. So a discard takes no more such dead letters than the queue has now.
-    // Other dead letters need no count, which the caller may not be allowed to read.
-    let limit = match settlement {
-        Settlement::Discard => in_flight.queue.backlog().await.map(|it| it.dead_letters),
-        _ => Ok(u64::MAX),
-    };
-    // The start is the server's time of the first receive. A server of release 0.3 does not tell it.
+    // The start is the server's time of the first receive. AWS does not tell it.
     let local_start = timestamp(SystemTime::now());
     let mut started = None;
     // Only hashes of the IDs are kept, because there may be millions. A collision leaves a dead letter, which is reported.
@@ -290,18 +284,17 @@ async fn settle_each(
     while !tally.is_stopped {
         let mut records = in_flight.receive(BATCH_MAX).await?;
         let received = records.len();
-        let undated_max = match limit {
-            Ok(count) => count,
-            Err(failure) if records.iter().any(|record| record.dead_since.is_none()) => {
-                return Err(failure);
-            }
-            Err(_) => 0,
-        };
+        let tells_times = records.iter().all(|record| record.requested_at.is_some());
+        if matches!(settlement, Settlement::Discard) && !tells_times {
+            return Err(Failure::Other(anyhow::anyhow!(
+                "this endpoint does not tell when a record has failed, so --all could discard new dead letters: \
+                pass the output of `anabranch queue dead` to this command instead"
+            )));
+        }
         records.retain(|record| {
             let start = *started.get_or_insert(record.requested_at.unwrap_or(local_start));
             // A dead letter without a time became one after its first receive.
             record.dead_since.unwrap_or(record.first_receive_timestamp) <= start
-                && (record.dead_since.is_some() || (seen.len() as u64) < undated_max)
                 && seen.insert(hasher.hash_one(&record.record_id))
         });
         if !records.is_empty() {

@@ -96,7 +96,6 @@ mod tests {
             level: Level::Error,
             backlog: None,
             allowed: Vec::new(),
-            may_discard: false,
             role: None,
         };
         let text = rows(&[QueueOfStream {

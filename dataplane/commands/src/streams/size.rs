@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `None` if the endpoint does not tell, such as AWS or an earlier release.
+/// `None` if the endpoint does not tell, such as AWS.
 pub(super) async fn fetch(kinesis: &Kinesis, stream: &str) -> Option<Size> {
     let input = json!({ "StreamName": stream });
     let call = kinesis.call(Operation::DESCRIBE_STREAM_STATUS, &input);

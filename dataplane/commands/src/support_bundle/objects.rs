@@ -11,7 +11,7 @@ const REMOVED: &str = "(removed)";
 
 /// The members of Anabranch's statuses that are names, times or fixed words.
 const OF_STATUSES: &str = "\
-    Advice Allowed ConsumerName Kind Level Mode Name Owner Phase PipeName PodName QueueARN QueueName Rate Screen ShardId Status \
+    Advice Allowed ConsumerName Kind Level Mode Name Owner Phase PipeName PodName QueueARN QueueName Screen ShardId Status \
     Stream StreamName Target Trigger Version";
 /// The same for the objects of Kubernetes.
 const OF_KUBERNETES: &str = "\

@@ -56,7 +56,7 @@ pub(super) async fn collect_status(bundle: &mut Bundle, kinesis: &Kinesis) -> io
     };
     match list["Version"].as_str() {
         Some(version) => bundle.add("versions/server.txt", format!("{version}\n").as_bytes())?,
-        None => bundle.note_gap("versions/server.txt", "servers report it from 0.4.0 on"),
+        None => bundle.note_gap("versions/server.txt", "the server has not reported it"),
     }
 
     let mut streams: Vec<&Value> = list["Streams"].as_array().into_iter().flatten().collect();

@@ -1,7 +1,6 @@
 //! Finds out who manages a Kubernetes object: a deployment tool, a user's manifest or the Kinesis API. It does no I/O.
 
 use anabranch_catalog::manifests::owning_tool;
-use anabranch_crds::condition::{Condition, kstatus};
 use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_crds::{DataStream, labels};
 use kube::{Resource, ResourceExt as _};
@@ -20,14 +19,6 @@ pub(crate) fn owner_of(object: &impl Resource) -> Option<String> {
         let value = object.annotations().get(key).or(object.labels().get(key));
         value.map(String::as_str)
     })
-}
-
-/// Whether a `Pipe`, `Reshard` or `StreamConsumer` gets the conditions `Reconciling` and `Stalled`, which only deployment tools read.
-///
-/// Releases up to 0.4 cannot serialize them. Their command line could not correct a stalled pipe, and their operator does
-/// not remove them from the other two kinds after a rollback.
-pub(crate) fn needs_kstatus(object: &impl Resource, conditions: &[Condition]) -> bool {
-    owner_of(object).is_some() || kstatus::summary(conditions).is_some()
 }
 
 /// Whether the stream was created from a Kubernetes manifest, or one was applied to it later.

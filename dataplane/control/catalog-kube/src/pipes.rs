@@ -29,7 +29,7 @@ use tracing::warn;
 
 use super::{follow_all, with_causes};
 use crate::denial::denial;
-use crate::owner::{needs_kstatus, owner_of};
+use crate::owner::owner_of;
 
 /// How long a changed Secret may go unnoticed. Only Secrets that a pipe names are read, so a watch of all is not possible.
 const SECRET_INTERVAL: Duration = Duration::from_secs(10);
@@ -203,10 +203,7 @@ impl Pipes {
             let conditions = &mut status.conditions;
             record(conditions, condition, observed_generation, now);
         }
-        let manifest = pipe.manifest.as_deref();
-        if manifest.is_some_and(|it| needs_kstatus(it, &status.conditions)) {
-            kstatus::summarize(&mut status.conditions, None, pipe.generation, now);
-        }
+        kstatus::summarize(&mut status.conditions, None, pipe.generation, now);
         if status == pipe.status {
             return Ok(status);
         }

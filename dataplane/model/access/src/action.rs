@@ -57,13 +57,6 @@ impl ActionPattern {
         }
     }
 
-    /// Whether the pattern can match an action of `service`.
-    pub(crate) fn has_service(&self, service: &str) -> bool {
-        self.text
-            .split_once(':')
-            .is_none_or(|(own_service, _)| own_service.eq_ignore_ascii_case(service))
-    }
-
     /// Whether the pattern matches an action such as `kinesis:PutRecord`.
     pub fn matches(&self, action: &str) -> bool {
         glob::matches_ignoring_case(&self.text, action)

@@ -6,7 +6,6 @@ use crate::glob;
 
 /// `arn:aws:kinesis:us-east-1:123456789012:stream/orders` has six parts; the last one may contain colons.
 const ARN_PARTS: usize = 6;
-const SERVICE_PART: usize = 2;
 const RESOURCE_PART: usize = 5;
 
 /// The text is not a valid resource pattern.
@@ -110,27 +109,13 @@ impl NamePattern {
     /// Whether the pattern is an ARN that goes on after the name of a stream, as `stream/orders/*` does. Only such a
     /// pattern is compared with the ARN of a consumer: otherwise `stream/*shop*` would match each consumer named `shop`.
     pub(crate) fn is_for_consumers(&self) -> bool {
-        self.arn_part(RESOURCE_PART)
+        self.resource_part()
             .is_some_and(|resource| resource.matches('/').count() > 1)
     }
 
-    /// Whether the text of the pattern fits resources of a service, whether it is in `streams` or in `tables`.
-    pub(crate) fn fits_service(&self, service: &str) -> bool {
-        let named = self.arn_part(SERVICE_PART);
-        *self == Self::All || named.is_some_and(|pattern| glob::matches(pattern, service))
-    }
-
-    /// Whether the text of a pattern for streams also fits the ARN of a consumer of another stream, which ends with digits.
-    pub(crate) fn fits_other_consumers(&self) -> bool {
-        let resource = self.arn_part(RESOURCE_PART).unwrap_or_default();
-        !self.is_for_consumers()
-            && resource.trim_end_matches('*').contains(['*', '?'])
-            && resource.ends_with(|last: char| matches!(last, '*' | '?' | '0'..='9'))
-    }
-
-    fn arn_part(&self, index: usize) -> Option<&str> {
+    fn resource_part(&self) -> Option<&str> {
         match self {
-            Self::Arn(pattern) => Some(&pattern.parts.as_ref()?[index]),
+            Self::Arn(pattern) => Some(&pattern.parts.as_ref()?[RESOURCE_PART]),
             Self::All | Self::Name(_) => None,
         }
     }

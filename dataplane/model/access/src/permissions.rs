@@ -71,15 +71,15 @@ impl Rule {
         self
     }
 
-    pub(crate) fn has_action(&self, action: &str) -> bool {
+    fn has_action(&self, action: &str) -> bool {
         self.actions.iter().any(|pattern| pattern.matches(action))
     }
 
-    pub(crate) fn has_all_streams(&self) -> bool {
+    fn has_all_streams(&self) -> bool {
         self.streams.contains(&NamePattern::All)
     }
 
-    pub(crate) fn has_all_tables(&self) -> bool {
+    fn has_all_tables(&self) -> bool {
         self.tables.contains(&NamePattern::All)
     }
 

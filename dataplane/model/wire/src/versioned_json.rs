@@ -31,7 +31,7 @@ impl Unreadable {
     }
 }
 
-/// Takes the place of an object that the server cannot or may not show. Earlier releases reject it by its version.
+/// Takes the place of an object that the server cannot or may not show. Readers reject it by its version.
 pub fn withheld(reason: &str) -> Value {
     json!({ "version": 2, WITHHELD: reason })
 }

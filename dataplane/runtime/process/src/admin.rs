@@ -12,7 +12,6 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus::{Encoder, Registry, TextEncoder};
 
-use crate::deprecated_metrics::with_deprecated_names;
 use crate::scrape_thread;
 
 /// Returns the reason if the node is not ready.
@@ -102,7 +101,7 @@ fn scrape(admin: &Admin) -> Response {
     (admin.before_scrape)();
     let encoder = TextEncoder::new();
     let mut text = Vec::new();
-    match encoder.encode(&with_deprecated_names(admin.registry.gather()), &mut text) {
+    match encoder.encode(&admin.registry.gather(), &mut text) {
         Ok(()) => (
             [(header::CONTENT_TYPE, encoder.format_type().to_owned())],
             text,

@@ -6,10 +6,8 @@
 mod admin;
 mod admission;
 mod clock;
-mod deprecated_metrics;
 mod entropy;
 mod latency_buckets;
-mod log_filter;
 pub mod logging;
 mod outage_log;
 mod scrape_thread;

@@ -11,7 +11,6 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use crate::log_filter::with_moved_modules;
 use crate::outage_log::OutageLimit;
 pub use crate::outage_log::{ApiState, note_kubernetes_api};
 
@@ -34,7 +33,8 @@ pub enum LogFormat {
 
 /// Installs the global `tracing` subscriber, unless there is one already.
 pub fn install(options: &LogOptions) -> anyhow::Result<()> {
-    let filter: EnvFilter = with_moved_modules(&options.filter)
+    let filter: EnvFilter = options
+        .filter
         .parse()
         .with_context(|| format!("log filter `{}`", options.filter))?;
     let builder = tracing_subscriber::fmt()

@@ -70,7 +70,7 @@ pub(super) fn saved_catalog(directory: &Path) -> Option<CatalogObjects> {
     exports.into_iter().rev().reduce(CatalogObjects::on_top_of)
 }
 
-/// A file of JSON lines. The first has all objects, and each later one has changes. Release 0.4 wrote only the first.
+/// A file of JSON lines. The first has all objects, and each later one has changes.
 ///
 /// The file is replaced when it has grown by half. So on average a change costs three times its size, in a catalog of any size.
 struct CatalogFile {
@@ -119,7 +119,7 @@ mod tests {
 
     use super::*;
 
-    /// The streams `names`, in the format of release 0.4.
+    /// The streams `names`, as a complete catalog without the member `replaces`.
     fn streams(names: &[&str]) -> Value {
         let object = |name| json!({ "metadata": { "name": name }, "spec": {} });
         let streams: Vec<_> = names.iter().map(object).collect();
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_of_release_0_4_is_read() {
+    fn a_cache_of_one_object_without_a_line_break_is_read() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path();
         assert!(saved_catalog(path).is_none());

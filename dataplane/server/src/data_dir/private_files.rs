@@ -26,7 +26,7 @@ const PRIVATE: [&str; 9] = [
 /// A repair keeps the old `rocks` under this name, with a number.
 const KEPT_BY_REPAIR: &str = "rocks.damaged-";
 
-/// Protects what an earlier release or a copy has left open. A failure is only logged, because the files may belong to another user.
+/// Protects files that others may read, for example after a copy. A failure is only logged, because the files may belong to another user.
 pub(crate) fn protect_data_dir(directory: &Path) {
     let entries = match std::fs::read_dir(directory) {
         Ok(entries) => entries.flatten(),

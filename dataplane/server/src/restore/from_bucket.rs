@@ -133,7 +133,7 @@ impl BucketRestore {
             .secrets
             .as_ref()
             .and_then(|secrets| secrets.key_file.clone());
-        // Release 0.3 has uploaded the file also after a bad edit.
+        // A backup may have a key file that was uploaded after a bad edit.
         Ok(uploaded.filter(|text| KeyFile::parse(text, Path::new(KEY_FILE)).is_ok()))
     }
 
@@ -344,7 +344,7 @@ impl Prepared {
                 "the stream {stream} has encrypted records, and keys are missing"
             ));
         }
-        // The catalog of an earlier release does not know each stream that was encrypted once.
+        // A stored catalog may not mark each stream that was encrypted once.
         let drops_keys = !is_drill
             && found.has_secrets
             && found.secrets.is_none()

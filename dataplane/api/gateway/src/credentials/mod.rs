@@ -18,7 +18,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anabranch_access::{Caller, InvalidUserArn, Permissions, narrowed_rules, without_partition};
+use anabranch_access::{Caller, InvalidUserArn, Permissions, without_partition};
 use anabranch_domain::AccountId;
 use anabranch_net::{Source, WatchedFile};
 use anabranch_user_files::{Yaml, read_text};
@@ -135,16 +135,13 @@ impl AccessKeys {
         Ok(())
     }
 
-    /// Warns of each rule that names an unknown action, or allows less than it did in an earlier release. `account` is that of the server.
-    fn warn_of_doubtful_rules(&self, account: AccountId) {
+    /// Warns of each rule that names an unknown action.
+    fn warn_of_unknown_actions(&self) {
         let users = self.by_id.values().map(|key| &key.caller);
         for caller in users.chain(self.roles.values().map(|role| &role.caller)) {
             let user = caller.user_arn();
             for action in caller.actions().filter(|action| is_unknown(action)) {
                 warn!(%user, %action, "action matches no operation, check its spelling");
-            }
-            for rule in narrowed_rules(caller, account) {
-                warn!(%user, rule = rule.number, change = %rule, "rule allows less than before version 0.4");
             }
         }
     }
@@ -214,7 +211,7 @@ impl SharedKeys {
             roles = all.roles.len(),
             "access keys loaded"
         );
-        all.warn_of_doubtful_rules(self.account);
+        all.warn_of_unknown_actions();
         self.current.store(Arc::new(all));
     }
 }
@@ -376,7 +373,7 @@ impl Source for CredentialsFile {
 
     fn load(&self) -> Result<AccessKeys, CredentialsError> {
         let keys = self.parse(&self.read()?)?;
-        keys.warn_of_doubtful_rules(self.account);
+        keys.warn_of_unknown_actions();
         Ok(keys)
     }
 }

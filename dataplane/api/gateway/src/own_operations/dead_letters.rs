@@ -233,11 +233,9 @@ fn summary_of(pipe: &Pipe) -> Result<&DeadLetterSummary, ApiError> {
     pipe.dead_letters.as_ref().ok_or_else(|| {
         let name = &pipe.pipe_name;
         invalid_argument(if pipe.counts.is_some() {
-            format!(
-                "Pipe {name} keeps no dead letters: its `onFailure` has no payloads, or its worker has an earlier release."
-            )
+            format!("Pipe {name} keeps no dead letters: its `onFailure` has no payloads.")
         } else {
-            format!("Pipe {name} has not started yet, or its worker has an earlier release.")
+            format!("Pipe {name} has not started yet.")
         })
     })
 }

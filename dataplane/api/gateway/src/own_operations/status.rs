@@ -37,7 +37,8 @@ const OFFERED: [Action; 6] = [
 ];
 
 /// Those that it offers for a queue.
-const OFFERED_FOR_QUEUES: [Action; 3] = [
+const OFFERED_FOR_QUEUES: [Action; 4] = [
+    Action::AcknowledgeDeadLetterQueueRecords,
     Action::ReceiveDeadLetterQueueRecords,
     Action::RestoreDeadLetterQueueRecords,
     Action::UpdateDeadLetterQueueRecordsVisibility,
@@ -169,7 +170,7 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
         lag.kind == Kind::LeaseTable && fits_no_stream && access.is_unlimited()
     });
     Ok(StreamList {
-        version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         now: now.as_millis(),
         streams,
         unhealthy_pipes: pipes
@@ -299,7 +300,6 @@ fn visible_queues<'a>(access: &Access<'_>, streams: &'a [Arc<Stream>]) -> Vec<Vi
                     stream,
                     queue,
                     allowed: allowed.map(|action| action.name().to_owned()).collect(),
-                    may_discard: may(&Action::AcknowledgeDeadLetterQueueRecords),
                 });
             }
         }

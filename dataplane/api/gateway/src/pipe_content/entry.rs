@@ -1,7 +1,7 @@
 //! Identifies the state entries of a pipe that can contain record data, and defines their encrypted form. It does no I/O.
 //!
-//! An encrypted entry is the entry without its content, plus the member `sealed` with all of it. So the state and the gateways
-//! of earlier releases can still read a report, and no worker takes an encrypted window for an empty one.
+//! An encrypted entry is the entry without its content, plus the member `sealed` with all of it. So a report can be
+//! read without the key, and no worker takes an encrypted window for an empty one.
 
 use anabranch_pipe_api::pipe_state::{
     COLUMNS, DISCARDED, HEALTH, LETTER_PAGES, PipeEntries, REPLAYED, REPLAYS, SHARES,
@@ -267,7 +267,7 @@ mod tests {
         assert!(health.state.starts_with("waiting for the target since T: "));
 
         let stored = entry(WINDOW).sealed(&examples()[WINDOW], &key(1));
-        // Earlier releases reject it by its version.
+        // A reader that does not decrypt it rejects it by its version.
         assert_eq!(stored["version"], 2);
         let listed = entry(WINDOW).unsealed(stored, &ring(2));
         let error = decode::<Value>(WINDOW, &listed).expect_err("no key");

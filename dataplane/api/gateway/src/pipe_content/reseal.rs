@@ -20,7 +20,7 @@ use super::{content_key, read_stored, with_content, write_stored};
 use crate::services::Services;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A pass also runs without a change of the keys: a gateway with an earlier release or key may have written since the last one.
+/// A pass also runs without a change of the keys: a gateway with an earlier key may have written since the last one.
 const PASS_INTERVAL: Duration = Duration::from_mins(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 

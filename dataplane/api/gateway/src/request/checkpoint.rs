@@ -94,8 +94,8 @@ impl Lookup<'_> {
         SequenceNumber::record(self.shard.created, self.shard.id, ordinal, arrival)
     }
 
-    /// Whether a single server has stored the record since its start, in a shard that it found then. No earlier release has
-    /// issued a continuation number for it, so a number with a later time is that of a lost record, and the clock is behind.
+    /// Whether a single server has stored the record since its start, in a shard that it found then. No continuation number
+    /// for such a record has the time of its event, so a number with a later time is that of a lost record, and the clock is behind.
     fn may_replace_lost_record(self, arrival: Timestamp) -> bool {
         let started = self.services.catalog.opened_at();
         started.is_some_and(|started| {

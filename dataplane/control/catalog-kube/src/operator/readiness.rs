@@ -15,7 +15,6 @@ use serde_json::json;
 use crate::client::Planned;
 use crate::fields::{NUMBER_ANNOTATION, is_restored};
 use crate::kind::Kind;
-use crate::owner::needs_kstatus;
 use crate::shared::Shared;
 use crate::view::View;
 use crate::writes::{Verb, Write};
@@ -125,9 +124,7 @@ fn patch(
     let generation = object.meta().generation;
     let mut conditions = stored.to_vec();
     record(&mut conditions, update, generation, now);
-    if needs_kstatus(object, stored) {
-        kstatus::summarize(&mut conditions, None, generation, now);
-    }
+    kstatus::summarize(&mut conditions, None, generation, now);
     (conditions != stored)
         .then(|| Verb::PatchStatus(json!({ "status": { "conditions": conditions } })))
 }

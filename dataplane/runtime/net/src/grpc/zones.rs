@@ -1,7 +1,7 @@
 //! Decides which gRPC messages are compressed, and counts the bytes between zones.
 //!
 //! Only the caller knows whether a call crosses a zone, so it decides and counts for both directions. Each end compresses only
-//! after the other has sent [`ACCEPT_HEADER`], which earlier releases neither send nor read.
+//! after the other has sent [`ACCEPT_HEADER`] with the same format, so that the format can change in a rolling upgrade.
 
 #[cfg(test)]
 mod zones_test;
@@ -86,7 +86,7 @@ pub struct Forwarded;
 pub struct ZoneChannel<S = Channel> {
     inner: S,
     route: Arc<dyn Route>,
-    /// From the last response. If an earlier release takes over the address, it rejects the calls that were sent meanwhile.
+    /// From the last response. If a pod without this format takes over the address, it rejects the calls that were sent meanwhile.
     is_accepted: Arc<AtomicBool>,
 }
 

@@ -10,7 +10,7 @@ pub(super) struct Vote {
     pub correction: Option<Timestamp>,
     /// More than half of the clocks show the chosen time.
     pub has_majority: bool,
-    /// Whether every other pod has reported its time. A silent pod may run a release whose arrival times never decrease.
+    /// Whether every other pod has reported its time. A silent pod cannot confirm the chosen one.
     pub is_complete: bool,
 }
 

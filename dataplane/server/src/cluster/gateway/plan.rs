@@ -26,7 +26,7 @@ pub(super) fn is_own_link_lossy(lost_by_gateway: &[usize]) -> bool {
 pub(super) enum Answer {
     Reaches,
     CutOff,
-    /// It has not answered, or is of an earlier release.
+    /// It has given no usable answer.
     Unknown,
 }
 

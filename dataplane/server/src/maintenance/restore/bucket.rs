@@ -274,7 +274,7 @@ impl Report {
             .extend(missing_secrets.map(|name| format!("the Secret {name}, which a pipe needs")));
         missing.extend(found.missing(time_text));
 
-        // The catalog of release 0.3 lacks them.
+        // A stored catalog may lack the settings of manifests altogether.
         let has_settings = found
             .snapshot
             .streams

@@ -26,9 +26,10 @@ export type QueueRecord = {
   /** In seconds, as in the Kinesis API. */
   ApproximateArrivalTimestamp: number;
   FirstReceiveTimestamp: number;
-  /** When the record became a dead letter, and when the receive began. Release 0.3 has neither time. */
+  /** When the record became a dead letter, if that time is stored. */
   AnabranchDeadSince?: number;
-  AnabranchRequestedAt?: number;
+  /** When the receive began. */
+  AnabranchRequestedAt: number;
   ReceiveCount: number;
   Decoded?: Rust.Excerpt;
 };

@@ -27,7 +27,8 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
   const blocked = pipe.Blocked ?? pipe.WaitingAt;
   const isWell = level === 'Ok';
   // The rate is that of the last minute. A pipe that is behind and well sends records, so a rate of 0 is outdated.
-  const hasRate = pipe.Rate !== null && !pipe.IsPaused && !(pipe.RecordsPerSecond === 0 && (pipe.Lag?.Seconds ?? 0) >= 1);
+  const rate = pipe.RecordsPerSecond;
+  const hasRate = rate !== null && !pipe.IsPaused && !(rate === 0 && (pipe.Lag?.Seconds ?? 0) >= 1);
   const stream = isWithStream && <a href={to('streams', pipe.StreamName)}>{pipe.StreamName}</a>;
   const lastError = error && !pipe.Error && (
     <p class="mono">
@@ -51,7 +52,7 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
             </>
           )}
           {isWell && ` · ${shorten(state)}`}
-          {isWell && hasRate && ` ${pipe.Rate}`}
+          {isWell && hasRate && ` ${rate === 0 ? '<1' : rate}/s`}
           {pipe.Unmapped && <Message text={`; ${shorten(pipe.Unmapped)}`} />}
         </>
       }

@@ -53,7 +53,7 @@ function List({ source, onChange }: Props) {
   const confirm = async ({ verb, choice }: Question) => {
     isConfirmed.current = true;
     setMarked(new Set());
-    void list.perform(verb, choice, source.count).then(onChange);
+    void list.perform(verb, choice).then(onChange);
   };
   const closeQuestion = () => {
     setQuestion(null);

@@ -13,7 +13,7 @@ export function pipeSource(name: string, letters: DeadLetterSummary, mayUpdate: 
   return {
     name,
     count: letters.Count,
-    // Until its next recount, a pipe lacks the dead letters of release 0.3, and the copies that a crash has left.
+    // Until its next recount, a pipe lacks the dead letters that were stored without a count, and the copies that a crash has left.
     mayHaveUncounted: hasOnFailure,
     verbs: mayUpdate ? ['Replay', 'Discard'] : [],
     timeTitle: 'Failed',

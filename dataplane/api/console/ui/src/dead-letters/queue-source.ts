@@ -1,6 +1,6 @@
 /** The dead letters of a queue. The API cannot list them: the page receives them, and makes them visible when it closes. */
 
-import { call, now } from '../api/client';
+import { call } from '../api/client';
 import type { QueueRecord } from '../api/operations';
 import type { QueueStatus } from '../api/types';
 import { plural } from '../format';
@@ -19,12 +19,11 @@ const OPERATIONS = { Replay: 'RestoreDeadLetterQueueRecords', Discard: 'Acknowle
 const DONE: Record<Verb, string> = { Replay: 'Replayed', Discard: 'Discarded' };
 
 export function queueSource(queue: QueueStatus): Source {
-  const isAllowed = { Replay: queue.Allowed.includes(OPERATIONS.Replay), Discard: queue.MayDiscard };
   return {
     name: queue.QueueName,
     count: queue.Backlog?.DeadLetters ?? null,
     mayHaveUncounted: false,
-    verbs: (['Replay', 'Discard'] as const).filter((verb) => isAllowed[verb]),
+    verbs: (['Replay', 'Discard'] as const).filter((verb) => queue.Allowed.includes(OPERATIONS[verb])),
     timeTitle: 'Arrived',
     note: 'Looking counts as a receive. Other callers do not get these dead letters until you close them, for at most two minutes.',
     consequences: {
@@ -89,9 +88,7 @@ class QueueReading implements Reading {
     return { letters: records.map(letterOf), hasMore: records.length > 0 };
   }
 
-  async perform({ verb, choice, count, cancel, onProgress }: Task): Promise<Report> {
-    // Release 0.3 does not tell when a record has failed. So a discard takes no more such dead letters than the user saw.
-    const undatedMax = verb === 'Discard' ? count : Infinity;
+  async perform({ verb, choice, cancel, onProgress }: Task): Promise<Report> {
     let done = 0;
     const text = () => `${DONE[verb]} ${plural(done, 'dead letter')}`;
     const settle = async (ids: string[]) => {
@@ -104,7 +101,7 @@ class QueueReading implements Reading {
       if (failed[0]) throw new Error(failed[0].ErrorMessage ?? failed[0].ErrorCode);
     };
     try {
-      await (choice === 'all' ? this.settleAll(settle, undatedMax, cancel) : inBatches(choice, settle, cancel));
+      await (choice === 'all' ? this.settleAll(settle, cancel) : inBatches(choice, settle, cancel));
     } catch (failure) {
       throw new Error(`${text()}, and then failed: ${failure instanceof Error ? failure.message : failure}`, { cause: failure });
     }
@@ -137,9 +134,8 @@ class QueueReading implements Reading {
   }
 
   /** It always ends, because it takes only the dead letters that existed at its start, and each of them only once. */
-  private async settleAll(settle: (ids: string[]) => Promise<void>, undatedMax: number | null, cancel: AbortSignal): Promise<void> {
+  private async settleAll(settle: (ids: string[]) => Promise<void>, cancel: AbortSignal): Promise<void> {
     // The start is the server's time of the first receive, in seconds.
-    const localStart = now() / 1000;
     let started: number | undefined;
     const taken = new Set<string>();
     // The handles of the shown letters may be outdated, so the letters are received again.
@@ -149,11 +145,7 @@ class QueueReading implements Reading {
       const records = await this.receive();
       const ids: string[] = [];
       for (const record of records) {
-        started ??= record.AnabranchRequestedAt ?? localStart;
-        if (record.AnabranchDeadSince === undefined) {
-          if (undatedMax === null) throw new Error('The number of dead letters is not known. Try again.');
-          if (taken.size >= undatedMax) continue;
-        }
+        started ??= record.AnabranchRequestedAt;
         // A dead letter without a time became one after its first receive.
         if ((record.AnabranchDeadSince ?? record.FirstReceiveTimestamp) > started || taken.has(record.RecordId)) continue;
         taken.add(record.RecordId);

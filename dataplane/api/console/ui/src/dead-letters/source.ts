@@ -28,8 +28,7 @@ export type Page = { letters: Letter[]; hasMore: boolean };
 
 export type Choice = string[] | 'all';
 
-/** `count` is the number of dead letters that the user saw. */
-export type Task = { verb: Verb; choice: Choice; count: number | null; cancel: AbortSignal; onProgress: (text: string) => void };
+export type Task = { verb: Verb; choice: Choice; cancel: AbortSignal; onProgress: (text: string) => void };
 
 /** `isComplete` says that exactly the chosen letters have left the list. */
 export type Report = { text: string; isComplete: boolean };

@@ -57,7 +57,7 @@ class Letters {
     await this.showMore();
   }
 
-  async perform(verb: Verb, choice: Choice, count: number | null): Promise<void> {
+  async perform(verb: Verb, choice: Choice): Promise<void> {
     this.task = new AbortController();
     this.set({ activity: verb, report: verb === 'Replay' ? 'Replaying…' : 'Discarding…', failure: null });
     let left: Letter[] = [];
@@ -68,7 +68,7 @@ class Letters {
       this.set({ report });
     };
     try {
-      const { text, isComplete } = await this.reading.perform({ verb, choice, count, cancel: this.task.signal, onProgress });
+      const { text, isComplete } = await this.reading.perform({ verb, choice, cancel: this.task.signal, onProgress });
       this.set({ report: text });
       if (isComplete && choice !== 'all') left = this.state.letters.filter((letter) => !choice.includes(letter.id));
     } catch (failure) {

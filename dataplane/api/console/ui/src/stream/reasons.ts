@@ -29,7 +29,7 @@ const plain = (text: string): string =>
     .replace(/load ([\d.]+) of its limit over 15 s, ([\d.]+) over 60 s/g, (_, fast, slow) =>
       `${percent(fast)} of its limit over 15 s, ${percent(slow)} over 60 s`,
     )
-    // Earlier releases stored this word.
+    // The stored reason of a reshard may have this word.
     .replace(/% refused/g, '% throttled')
     .replace(/, ([\d.]+) expected/g, (_, demand) => `, ${percent(demand)} expected soon`)
     .replace(/bursts of ([\d.]+) times/g, (_, peak) => `bursts of ${percent(peak)} of`)

@@ -13,7 +13,7 @@ export const healthRank = ({ Health }: StreamStatus): number => 2 * RANK[Health.
 
 const lagOf = (stream: StreamStatus): number => stream.WorstConsumer?.Lag.Seconds ?? -1;
 
-/** The bytes on all volumes and in the bucket, as far as they are known. A gateway of release 0.5 sends no size. */
+/** The bytes on all volumes and in the bucket, as far as they are known. */
 export function storedBytes({ Size: size }: StreamStatus): number | null {
   if (!size || (size.VolumeBytes === null && size.BucketBytes === null)) return null;
   return (size.VolumeBytes ?? 0) + (size.BucketBytes ?? 0);

@@ -1,4 +1,4 @@
-//! Calls an echo service through tonic's client and server. The service can behave as a pod of release 0.4.
+//! Calls an echo service through tonic's client and server. The service can behave as a pod that does not know the compression format.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -28,7 +28,7 @@ impl Route for Fixed {
 
 #[derive(Clone, Default)]
 struct Pod {
-    is_old: Arc<AtomicBool>,
+    lacks_format: Arc<AtomicBool>,
     /// The sizes of the requests and responses since the last look.
     sizes: Arc<parking_lot::Mutex<Vec<usize>>>,
 }
@@ -57,7 +57,7 @@ impl Service<Request<Body>> for Pod {
         let echo = service_fn(|request: tonic::Request<String>| {
             ready(Ok::<_, Status>(tonic::Response::new(request.into_inner())))
         });
-        let handled: Self::Future = if self.is_old.load(Relaxed) {
+        let handled: Self::Future = if self.lacks_format.load(Relaxed) {
             let mut grpc = server::Grpc::new(ProstCodec::<String, String>::default());
             Box::pin(async move { Ok(grpc.unary(echo, request).await) })
         } else {
@@ -107,15 +107,15 @@ async fn only_records_that_cross_a_zone_are_compressed() {
 }
 
 #[tokio::test]
-async fn a_channel_follows_an_upgrade_and_a_rollback_at_one_address() {
+async fn a_channel_follows_what_the_pod_at_its_address_accepts() {
     let channel = ZoneChannel::new(Pod::default(), Fixed(Crossing::FirstHop, Traffic::Put));
     let plain = Some([false; 2]);
-    for (is_old, first, second) in [
+    for (lacks_format, first, second) in [
         (true, plain, plain),
         (false, plain, Some([true, false])),
         (true, None, plain),
     ] {
-        channel.inner.is_old.store(is_old, Relaxed);
+        channel.inner.lacks_format.store(lacks_format, Relaxed);
         assert_eq!(call(&channel, None).await, first);
         assert_eq!(call(&channel, None).await, second);
     }

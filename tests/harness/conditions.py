@@ -11,6 +11,8 @@ from typing import Any, Self
 
 #: A condition may be this much older than the truth.
 DELAY_SECONDS = 15
+#: A condition may be this much ahead of a producer, whose waiting put ends only with its next retry.
+LEAD_SECONDS = 4
 #: A producer that gets no acknowledgement for this time has seen a problem.
 STALL_SECONDS = 1
 
@@ -60,7 +62,7 @@ def disagreements(samples: list[Sample], producers: Iterable[Iterable[float]]) -
     found: dict[str, str] = {}
     for sample in samples:
         since, after = sample.at - DELAY_SECONDS, f"after {sample.at - first:.1f} s"
-        if sample.is_ready and any(began <= since and sample.at <= ended for began, ended in stalls):
+        if sample.is_ready and any(began <= since and sample.at + LEAD_SECONDS <= ended for began, ended in stalls):
             found.setdefault(sample.message, f"{after}: Ready, although puts keep failing: {sample.message}")
         if not sample.is_ready and not any(began <= sample.at and since <= ended for began, ended in stalls):
             found.setdefault(sample.message, f"{after}: not Ready, although puts work: {sample.message}")

@@ -14,6 +14,12 @@ def test_a_condition_may_follow_late():
     assert disagreements(not_ready(34, 74), [PRODUCER]) == []
 
 
+def test_ready_may_come_shortly_before_a_waiting_put_ends():
+    assert disagreements(not_ready(25, 58), [PRODUCER]) == []
+    (found,) = disagreements(not_ready(25, 55), [PRODUCER])
+    assert found.startswith("after 55.0 s: Ready, although")
+
+
 def test_ready_during_an_outage_is_found():
     (found,) = disagreements(not_ready(40, 60), [PRODUCER])
     assert found.startswith("after 35.0 s: Ready, although")

@@ -5,7 +5,7 @@
 #   make check           format, lints and unit tests
 #   .ci/run              `make test`, then the lints, a cluster, and the suites whose subject has changed
 #   make nightly         three runs with all suites at full length: RUN=data, cluster or compatibility
-#   make release-check   the mutations, old releases and the builds from nothing
+#   make release-check   the mutations and the builds from nothing
 #   make compare         the CPU time of the working tree beside that of a commit
 #   make fix             the only target that writes to the sources
 #
@@ -77,7 +77,7 @@ nightly: setup ## All suites at full length, or one of three runs: RUN=data, clu
 	@tests/run --nightly$(if $(RUN),-$(RUN)) $(PART)
 
 .PHONY: release-check
-release-check: setup ## Mutations, old releases, and the builds from nothing; continues an interrupted run
+release-check: setup ## Mutations and the builds from nothing; continues an interrupted run
 	@tests/run --release-check $(PART)
 
 .PHONY: demo

@@ -25,8 +25,6 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          # Some tests read earlier releases from the history.
-          fetch-depth: 0
           persist-credentials: false
       # The scripts take Kubernetes, Helm and actionlint from conda-forge.
       - uses: mamba-org/setup-micromamba@v2

@@ -82,7 +82,6 @@ class Installation:
         prefix = {"IPv4": "10.{}.254.", "IPv6": "fd00:a{}::"}[family].format(api.state.addresses.number)
         #: The address of each shard pod.
         self.pods = {f"shared-shards-{index}": f"{prefix}{index + 1}" for index in range(pods)}
-        self.shard_program = binary()
         #: More variables for all processes.
         self.environment: dict[str, str] = {}
         #: The admin port of each process.
@@ -128,7 +127,7 @@ class Installation:
         self._start(pod, "shard", f"--pod-name={pod}", f"--data-dir={data}", *ports)
 
     def _start(self, name: str, *arguments: str) -> None:
-        program = f"{binary()}-operator" if name == "operator" else self.shard_program if name in self.pods else binary()
+        program = f"{binary()}-operator" if name == "operator" else binary()
         shared = (f"--namespace={self.namespace}", f"--admin-listen={self.loopback}:{self.admin_ports[name]}")
         environment = {"KUBECONFIG": str(self.api.state.kubeconfig), **self.environment}
         processes.start(self.api.state, self._process(name), [program, *arguments, *shared], environment)

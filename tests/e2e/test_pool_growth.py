@@ -118,7 +118,7 @@ def test_a_split_without_a_free_node_waits_and_holds_up_nothing(full: Installati
 
 
 def expose_a_shard(installation: Installation, zones: dict[str, str]) -> None:
-    """Gives an open shard two voters in one zone, as release 0.4 could. Meanwhile a pause keeps the pool from repairing it."""
+    """Gives an open shard two voters in one zone. Meanwhile a pause keeps the pool from repairing it."""
     installation.kubectl("annotate", "shardpool", "tidal", "anabranch.dev/reconciliation-paused=true")
     try:
         installation.until("the pool is paused", lambda: installation.pool_condition("tidal", "Reconciled")["reason"] == "Paused")

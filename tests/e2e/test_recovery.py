@@ -191,7 +191,7 @@ def test_objects_from_the_middle_of_a_split_change_no_sequence_number(installati
         patch_status(installation, f"shard/{name}-0", REOPENED)
         for child in (f"shard/{name}-1", f"shard/{name}-2"):
             patch_status(installation, child, {"phase": "Creating", "openedAt": None})
-            # Whole seconds, as of release 0.3, which replaces that time when the child opens.
+            # A stored child can have a provisional time in whole seconds, which is replaced when it opens.
             created = installation.get("shard", f"{name}-0")["spec"]["created"].split(".")[0] + ".000Z"
             spec = {"created": created} | ({} if has_pods else {"replicas": []})
             installation.kubectl("patch", child, "--type=merge", "--patch", json.dumps({"spec": spec}))

@@ -79,7 +79,7 @@ def test_a_stream_that_starts_beside_an_unread_claim_says_so_until_the_claim_is_
         until_pods_are_gone(installation, "grey")
 
     def forget_the_streams() -> None:
-        """As a claim of an earlier release."""
+        """A stored claim can lack the list of its streams."""
         installation.kubectl("annotate", "pvc/data-grey-shards-0", "anabranch.dev/streams-", "anabranch.dev/streams-read-from-")
 
     spec = {"pool": "shared", "deletionPolicy": "Delete"}

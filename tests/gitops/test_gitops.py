@@ -1,6 +1,6 @@
 """The repository of docs/deploy/gitops.md, synced in a loop under load.
 
-The story begins with the CRDs of the latest release, so it needs a cluster of its own.
+The story begins with the CRDs of the last release, so it needs a cluster of its own.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from gitops.sync import Sync
 from harness.cluster import Cluster
 from harness.traffic import Producer
 from image import anabranch as image
-from releases.archive import built
-from upgrade.test_upgrade import RELEASE, RELEASE_MARKS, all_run, crd_versions, load_released_image, released_image, take
+from releases.archive import LAST, built
+from upgrade.test_upgrade import all_run, crd_versions, load_released_image, released_image, take
 
-pytestmark = [pytest.mark.timeout(3600), *RELEASE_MARKS]
+pytestmark = pytest.mark.timeout(3600)
 LOCAL = ("image.repository=localhost/anabranch", "image.pullPolicy=Never", "region=us-east-1")
 #: Records a second that a shard accepts: so few that a busy machine can offer more.
 SHARD = 10
@@ -44,11 +44,9 @@ def sync(cluster: Cluster, tmp_path: Path) -> Sync:
 
 
 def is_ready(installation: Installation) -> bool:
-    # The operator of the release gives a consumer no conditions.
-    if installation.get("streamconsumer", "billing")["status"]["phase"] != "Active":
-        return False
-    objects = installation.get("shardpools,datastreams,queues,pipes")["items"]
-    return all(any((it["type"], it["status"]) == ("Ready", "True") for it in found["status"]["conditions"]) for found in objects)
+    objects = installation.get("shardpools,datastreams,streamconsumers,queues,pipes")["items"]
+    conditions = (found.get("status", {}).get("conditions", []) for found in objects)
+    return all(any((it["type"], it["status"]) == ("Ready", "True") for it in listed) for listed in conditions)
 
 
 def open_shards(installation: Installation) -> int:
@@ -99,7 +97,7 @@ def check_readers(installation: Installation, queue: str, expected: set[str]) ->
 
 def test_an_upgrade_a_reverted_prune_and_a_rollback_lose_nothing(sync: Sync, tmp_path: Path) -> None:
     installation = sync.installation
-    released = built(RELEASE) / "source"
+    released = built(LAST) / "source"
     sync.chart(released)
     create_certificate(installation, tmp_path)
     sync.streams()

@@ -28,7 +28,6 @@ from harness.nightly import rounds
 from harness.ports import listens
 from harness.server import binary
 from harness.traffic import Producer, spread
-from releases import archive
 
 PODS = [f"shared-shards-{ordinal}" for ordinal in range(3)]
 TABLES = "anabranch.internal.tables"
@@ -134,11 +133,7 @@ def create_table(installation):
     )
 
 
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("pods", ["current", pytest.param("743f1a3", marks=pytest.mark.old_release)])
-def test_a_killed_and_a_frozen_pod_are_reported_in_time(installation, pods):
-    if pods != "current":
-        installation.shard_program = str(archive.built(pods) / "bin" / "anabranch")
+def test_a_killed_and_a_frozen_pod_are_reported_in_time(installation):
     installation.start("")
     create_stream(installation, "orders", 3, 3)
     producer = Producer(k.client(installation), "orders", 200, keys=spread())

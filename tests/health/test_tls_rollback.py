@@ -3,7 +3,6 @@
 import json
 import subprocess
 
-import pytest
 import yaml
 
 from cluster import binaries
@@ -12,7 +11,6 @@ from e2e.installation import CHART
 from harness import kinesis as k
 from harness.ports import listens
 from health.test_health import PODS, create_stream, get
-from releases import archive
 
 NAME = "anabranch-internal-tls"
 VALUES = "--set=pool.create=false,crds.upgrade=false"
@@ -46,14 +44,11 @@ def start_issuer(installation, directory):
     k.eventually((directory / installation.namespace / "tls.key").exists, seconds=60, what="the certificate")
 
 
-@pytest.mark.timeout(3600)
-@pytest.mark.old_release
-def test_a_deleted_secret_comes_back_and_the_release_gets_plain_text_again(tmp_path):
-    released = archive.built("743f1a3")
+def test_a_deleted_secret_comes_back_and_a_rollback_turns_tls_off_again(tmp_path):
     with ApiServer() as api:
         installation = Installation(api, pods=3)
         installation.start("")
-        helm(installation, "install", "anabranch", released / "source/charts/anabranch", VALUES, "--skip-crds")
+        helm(installation, "install", "anabranch", CHART, VALUES, "--set=internalTls.managed=false", "--skip-crds")
         helm(installation, "upgrade", "anabranch", CHART, VALUES)
         copy_labels(installation)
         start_issuer(installation, tmp_path)
@@ -92,10 +87,9 @@ def test_a_deleted_secret_comes_back_and_the_release_gets_plain_text_again(tmp_p
         installation.start_gateway("--allow-anonymous")
         put("from a plain gateway")
         # The only majority is then one pod with TLS and one without.
-        installation.shard_program = str(released / "bin" / "anabranch")
         installation.kill(PODS[2])
         installation.start_pod(PODS[2])
         installation.kill(PODS[1])
-        put("to a pod of each release")
+        put("to a pod with TLS and one without")
         first = kinesis.get_shard_iterator(StreamName="orders", ShardId="shardId-000000000000", ShardIteratorType="TRIM_HORIZON")
         assert {it["Data"] for it in kinesis.get_records(ShardIterator=first["ShardIterator"])["Records"]} == sent

@@ -51,7 +51,7 @@ def test_commands_of_a_page(page, environment):
 
 
 def test_commands_that_make_run_prints(environment, tmp_path):
-    listen, log, release = f"127.0.0.1:{free_port()}", tmp_path / "log", tmp_path / "target/release/anabranch"
+    listen, log = f"127.0.0.1:{free_port()}", tmp_path / "log"
     (tmp_path / "target/debug").mkdir(parents=True)
     (tmp_path / "target/debug/anabranch").symlink_to(binary())
     settings = {
@@ -66,8 +66,6 @@ def test_commands_that_make_run_prints(environment, tmp_path):
         eventually(lambda: "ready" in log.read_text(), seconds=60, what="the server")
         assert "the dev profile" in log.read_text()
         assert last_line_of(re.findall(r"(?m)^  (\S.*)", log.read_text()), environment) == "hello"
-        # The path in the README of earlier releases.
-        assert last_line_of([f"{release} tail hello --from trim-horizon --endpoint-url http://{listen}"], environment) == "hello"
     finally:
         server.kill()
         server.wait()

@@ -1,6 +1,7 @@
 """What a build offers to scripts and manifests, in a form that can be stored and compared.
 
-`interfaces/` has this for each release. To add a release, in `tests/`:
+`interfaces/` has this for the last release. Of each earlier one, it has the CRDs, the accepted manifests and their streams,
+because its objects can still be stored in Kubernetes. To add a release, in `tests/`:
 
     PYTHONPATH=../tools python -m releases.interface COMMIT BINARIES
 
@@ -22,6 +23,9 @@ import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from pipes.stand_ins import manifests
+from pipes.test_catalog import apply
+from pipes.test_formats import listed
 from typing import Any
 
 import yaml
@@ -30,6 +34,7 @@ from api.python.queue_client import Queue
 from harness import kinesis as k
 from harness.server import Server, binary
 from reference import help_text, metrics
+from releases import archive
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = Path(__file__).resolve().parent / "interfaces"
@@ -55,6 +60,8 @@ SCRIPT = (
     "streams delete orders",
     "queue list",
     "queue receive work --wait 20s --limit 1",
+    "pipe list",
+    "status jobs",
     f"bench put-records {BRIEFLY}",
     f"bench put-record {BRIEFLY}",
     f"bench get-records --fill 1MiB {BRIEFLY}",
@@ -76,13 +83,13 @@ class Release:
         return json.loads((FOLDER / self.name / f"{part}.json").read_text())
 
     def unpack(self, folder: Path) -> Path:
-        """The files of ARCHIVED."""
+        """The files of ARCHIVED. An earlier release may have only its CRDs and `crds/rules.yaml`."""
         subprocess.run(["tar", "-xf", FOLDER / self.name / "kubernetes.tar.xz", "-C", folder], check=True, timeout=60)
         return folder
 
 
-def releases() -> list[Release]:
-    return [Release(path.name) for path in sorted(FOLDER.iterdir())]
+RELEASES = [Release(name) for name in archive.RELEASES]
+LAST = Release(archive.LAST)
 
 
 def run(*words: str | Path, cwd: Path | None = None, **env: str) -> subprocess.CompletedProcess[str]:
@@ -93,7 +100,7 @@ def run(*words: str | Path, cwd: Path | None = None, **env: str) -> subprocess.C
 def command_line(folder: Path) -> dict[str, dict[str, list[str]]]:
     """For each command, its arguments and what a script can rely on. Positional arguments are named by their position."""
     found: dict[str, dict[str, list[str]]] = {}
-    for name in filter(lambda name: (folder / name).exists(), BINARIES):
+    for name in BINARIES:
         for command in help_text.commands(folder / name):
             arguments = found.setdefault(" ".join([name, *command.words]), {})
             positions = itertools.count()
@@ -116,11 +123,9 @@ def json_outputs(commands: list[str]) -> dict[str, list[str]]:
             words = command.split()
             if command == "queue list":
                 _create_queue(k.client(server))
-            generator = Path(binary()).with_name("anabranch-bench")
-            # One release has the generator only as a binary of its own.
-            is_separate = words[0] == "bench" and run(binary(), "bench", "--help").returncode != 0
-            start = [str(generator), *words[1:]] if is_separate else [binary(), *words]
-            done = run(*start, "--output", "json", cwd=server.scratch, ANABRANCH_ENDPOINT=server.endpoint)
+            if command == "pipe list":
+                _create_pipe(server)
+            done = run(binary(), *words, "--output", "json", cwd=server.scratch, ANABRANCH_ENDPOINT=server.endpoint)
             # A busy machine may finish no request of a short benchmark. It then reports a partial success, in the same shape.
             assert done.returncode in ((0, 3) if words[0] == "bench" else (0,)), f"{command}: {done.stderr}"
             shapes[command] = sorted({path for document in _documents(done.stdout) for path in _shape("", document)})
@@ -128,10 +133,16 @@ def json_outputs(commands: list[str]) -> dict[str, list[str]]:
 
 
 def _create_queue(kinesis: Any) -> None:
-    """The queue `work` with one record. No command creates a queue."""
+    """The queue `work` with one record."""
     kinesis.create_stream(StreamName="jobs", StreamModeDetails={"StreamMode": "ON_DEMAND"})
     k.wait_active(kinesis, "jobs")
     Queue.create(kinesis, "jobs", QueueName="work").put(b"job")
+
+
+def _create_pipe(server: Server) -> None:
+    """It is paused, so that its status does not depend on the time."""
+    apply(server, manifests({"jobs": {"paused": True, "to": {"stream": {"name": "copy"}}}}))
+    k.eventually(lambda: listed(server, "jobs").get("Phase") == "Paused", what="the pipe")
 
 
 def _documents(text: str) -> Iterator[object]:
@@ -222,13 +233,11 @@ def record(commit: str, binaries: Path) -> None:
     folder = FOLDER / commit
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "kubernetes.tar.xz").write_bytes(lzma.compress(_archive(commit, *ARCHIVED)))
-    commands = command_line(binaries)
-    script = [line for line in SCRIPT if f"anabranch {line.split()[0]}" in commands or line.startswith("bench")]
     with tempfile.TemporaryDirectory() as name, tarfile.open(fileobj=io.BytesIO(_archive(commit))) as sources:
         sources.extractall(name)
         parts = {
-            "commands": commands,
-            "outputs": json_outputs(script),
+            "commands": command_line(binaries),
+            "outputs": json_outputs(list(SCRIPT)),
             "streams": streams_of_manifests(Path(name)),
             "metrics": metric_families(Path(name)),
             "series": {"standalone": series(scrape())},

@@ -1,4 +1,4 @@
-"""The values of a released chart are still accepted, and have the same effect."""
+"""The values of the chart of the last release are still accepted, and have the same effect."""
 
 import json
 import os
@@ -11,17 +11,9 @@ import yaml
 
 from releases import interface
 
-pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda release: release.name)
 CHART = interface.ROOT / "charts" / "anabranch"
-#: Limits that are higher now. `docs/operate/upgrade.md` names them.
-RAISED_VALUES = {'.prometheus.resources.limits.memory = "512Mi"'}
-#: Without this value, TLS between pods is on. With it, TLS is still off.
-UNSET_VALUES = {'.internalTls.secretName = ""'}
-RAISED_SETTINGS = {
-    'Deployment/anabranch-prometheus.spec.template.spec.volumes[data].emptyDir.sizeLimit = "2Gi"',
-    # `[::]` includes these addresses.
-    'Deployment/anabranch-gateway.spec.template.spec.containers[gateway].args[] = "--tls-listen=0.0.0.0:4568"',
-}
+#: Values that 0.7.0 has removed.
+REMOVED_VALUES = {".prometheusRules.deprecatedAlerts = false"}
 
 
 @pytest.fixture(scope="module")
@@ -64,14 +56,14 @@ def cases(source):
     return found
 
 
-def test_every_value_exists_with_the_same_default(release, tmp_path):
-    charts = (release.unpack(tmp_path) / "charts" / "anabranch", CHART)
+def test_every_value_exists_with_the_same_default(tmp_path):
+    charts = (interface.LAST.unpack(tmp_path) / "charts" / "anabranch", CHART)
     released, today = (leaves("", yaml.safe_load((chart / "values.yaml").read_text())) for chart in charts)
-    assert released - today - RAISED_VALUES - UNSET_VALUES == set()
+    assert released - today - REMOVED_VALUES == set()
 
 
-def test_values_change_the_same_objects_in_the_same_way(release, render, tmp_path):
-    source = release.unpack(tmp_path)
+def test_values_change_the_same_objects_in_the_same_way(render, tmp_path):
+    source = interface.LAST.unpack(tmp_path)
     chart = source / "charts" / "anabranch"
     defaults = source / "tests" / "chart" / "cases" / "defaults.yaml"
     by_default = settings(render(chart, "--values", defaults))
@@ -81,30 +73,30 @@ def test_values_change_the_same_objects_in_the_same_way(release, render, tmp_pat
         today = render(CHART, "--values", chart / "values.yaml", "--values", case)
         assert set(released) - set(today) == set(), case.name
         added, removed = settings(released) - by_default, by_default - settings(released)
-        assert added - settings(today) - RAISED_SETTINGS == set(), case.name
+        assert added - settings(today) == set(), case.name
         assert removed & settings(today) == set(), case.name
 
 
-def test_the_released_values_keep_tls_between_pods_on_or_off(release, render, tmp_path):
-    chart = release.unpack(tmp_path) / "charts" / "anabranch"
+def test_the_released_values_keep_tls_between_pods_on_or_off(render, tmp_path):
+    chart = interface.LAST.unpack(tmp_path) / "charts" / "anabranch"
     had_tls = "INTERNAL_TLS" in json.dumps(render(chart))
     assert ("INTERNAL_TLS" in json.dumps(render(CHART, "--values", chart / "values.yaml"))) == had_tls
     assert "INTERNAL_TLS" in json.dumps(render(CHART))
 
 
-def test_an_upgrade_can_reuse_the_values_of_the_release(release, render, tmp_path):
+def test_an_upgrade_can_reuse_the_values_of_the_release(render, tmp_path):
     """With `--reuse-values`, Helm replaces the chart's defaults by those of the installed chart."""
-    source = release.unpack(tmp_path)
+    source = interface.LAST.unpack(tmp_path)
     chart = shutil.copytree(CHART, tmp_path / "upgrade" / "anabranch")
     shutil.copy(source / "charts" / "anabranch" / "values.yaml", chart)
     for case in cases(source):
         assert set(render(source / "charts" / "anabranch", "--values", case)) <= set(render(chart, "--values", case)), case.name
 
 
-def test_every_alert_and_recording_rule_is_available_under_its_name(release, render, tmp_path):
+def test_every_alert_and_recording_rule_is_available_under_its_name(render, tmp_path):
     def names(groups):
         return {rule.get("alert") or rule["record"] for group in groups for rule in group["rules"]}
 
-    released = yaml.safe_load((release.unpack(tmp_path) / "charts" / "anabranch" / "rules" / "anabranch.yaml").read_text())
-    today = render(CHART, "--set=prometheusRules.enabled=true,prometheusRules.deprecatedAlerts=true")
+    released = yaml.safe_load((interface.LAST.unpack(tmp_path) / "charts/anabranch/rules/anabranch.yaml").read_text())
+    today = render(CHART, "--set=prometheusRules.enabled=true")
     assert names(released["groups"]) <= names(today["PrometheusRule/anabranch"]["spec"]["groups"])

@@ -1,4 +1,4 @@
-"""Scripts that were written for a release keep working: commands, flags, variables, config files and JSON output."""
+"""Scripts that were written for the last release keep working: commands, flags, variables, config files and JSON output."""
 
 import json
 import os
@@ -13,13 +13,10 @@ import pytest
 from harness import kinesis as k
 from harness.server import Server, binary
 from releases import interface
-from releases.interface import run
+from releases.interface import LAST, run
 
-#: Defaults with a new text and the same effect. The library openraft is gone.
-SAME_DEFAULTS = {"default info,openraft=warn": "default info"}
-#: Defaults that were an upper bound for a share of the memory limit. The share is the same.
-LIFTED_BOUNDS = {"--tail-cache-bytes": "default 64MiB"}
-each_release = pytest.mark.parametrize("release", interface.releases(), ids=lambda release: release.name)
+#: Fields of the status that 0.7.0 has removed. `Allowed` and `RecordsPerSecond` have their content.
+REMOVED_FIELDS = {"MayDiscard", "Rate"}
 
 
 @pytest.fixture(scope="module")
@@ -27,21 +24,19 @@ def commands():
     return interface.command_line(Path(binary()).parent)
 
 
-@each_release
-def test_every_command_has_its_arguments_with_the_same_defaults_variables_and_values(release, commands):
+def test_every_command_has_its_arguments_with_the_same_defaults_variables_and_values(commands):
     lost = []
-    for command, arguments in release.recorded("commands").items():
+    for command, arguments in LAST.recorded("commands").items():
         for argument, facts in arguments.items():
             today = commands.get(command, {}).get(argument)
-            expected = {SAME_DEFAULTS.get(it, it) for it in facts if it != LIFTED_BOUNDS.get(argument)}
-            if today is None or not expected <= set(today):
+            if today is None or not set(facts) <= set(today):
                 lost.append(f"{command} {argument}: was {facts}, is {today}")
     assert lost == []
 
 
-def test_every_command_accepts_each_flag_of_any_release():
-    recorded = (release.recorded("commands") for release in interface.releases())
-    flags = {(command, flag) for commands in recorded for command in commands for flag in commands[command] if flag[0] == "-"}
+def test_every_command_accepts_each_released_flag():
+    commands = LAST.recorded("commands")
+    flags = {(command, flag) for command in commands for flag in commands[command] if flag[0] == "-"}
     rejected = []
     for command, flag in sorted(flags):
         name, *words = command.split()
@@ -53,14 +48,12 @@ def test_every_command_accepts_each_flag_of_any_release():
 
 
 def test_every_released_shell_gets_a_completion_script():
-    for release in interface.releases():
-        for value in release.recorded("commands")["anabranch completions"]["#0"]:
-            assert "anabranch" in run(binary(), "completions", value.removeprefix("value ")).stdout, value
+    for value in LAST.recorded("commands")["anabranch completions"]["#0"]:
+        assert "anabranch" in run(binary(), "completions", value.removeprefix("value ")).stdout, value
 
 
-@each_release
-def test_a_config_file_accepts_every_key(release, tmp_path):
-    flags = set(release.recorded("commands")["anabranch standalone"]) - {"--config", "--help", "--version"}
+def test_a_config_file_accepts_every_key(tmp_path):
+    flags = set(LAST.recorded("commands")["anabranch standalone"]) - {"--config", "--help", "--version"}
     # The first unknown key is reported, and the server does not start.
     keys = [*(flag.removeprefix("--") for flag in flags), "the-last-key"]
     (tmp_path / "config.yaml").write_text("".join(f"{key}: x\n" for key in keys))
@@ -68,12 +61,11 @@ def test_a_config_file_accepts_every_key(release, tmp_path):
     assert "unknown setting `the-last-key`" in done.stderr
 
 
-@each_release
-def test_json_output_has_every_field_with_the_same_type(release):
-    released = release.recorded("outputs")
+def test_json_output_has_every_field_with_the_same_type():
+    released = LAST.recorded("outputs")
     today = interface.json_outputs(list(released))
     lost = [f"{command}: {path}" for command, paths in released.items() for path in paths if path not in today[command]]
-    assert lost == []
+    assert [it for it in lost if REMOVED_FIELDS.isdisjoint(re.findall(r"\.(\w+)", it))] == []
 
 
 @pytest.fixture

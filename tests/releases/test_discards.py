@@ -1,4 +1,4 @@
-"""A rollback to the release before discarded records were remembered loses neither a position nor a range."""
+"""A rollback to the last release loses neither the position of a pipe nor a range of its discarded records."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ import pytest
 
 from harness.server import Server
 from harness.waiting import eventually
-from releases.archive import built
+from releases.archive import LAST, built
 
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
 def test_discarded_records_outlast_a_rollback(monkeypatch) -> None:
-    old_binary = built("5cd5513") / "bin/anabranch"
+    old_binary = built(LAST) / "bin/anabranch"
     with closing(Endpoint()) as endpoint, Server() as server:
         kinesis = create(server, "orders")
         put(kinesis, "orders", "first", "bad")
@@ -31,7 +31,7 @@ def test_discarded_records_outlast_a_rollback(monkeypatch) -> None:
             patch.setenv("ANABRANCH_BIN", str(old_binary))
             server.start()
             put(kinesis, "orders", "second")
-            eventually(lambda: endpoint.taken == ["first", "second"], seconds=60, what="a delivery of the old release")
+            eventually(lambda: endpoint.taken == ["first", "second"], seconds=60, what="a delivery of the last release")
             server.stop()
 
         server.start()

@@ -1,15 +1,10 @@
-"""Input that 743f1a3 accepted is still accepted."""
+"""Unusual manifests and records that the last release accepted are still accepted."""
 
-import contextlib
 import json
 import subprocess
-import urllib.error
-import urllib.request
-from pipes.programs import PipeProcess
 
 from harness import kinesis as k
 from harness.server import Server, binary
-from releases.interface import run
 
 
 def stream(name, shards):
@@ -61,24 +56,3 @@ def test_a_manifest_with_a_merge_key_keeps_a_number_as_it_is_written(tmp_path):
         kinesis = k.client(server)
         k.eventually(lambda: kinesis.list_streams()["StreamNames"] == ["orders"], what="the stream")
         assert kinesis.list_tags_for_stream(StreamName="orders")["Tags"] == [{"Key": "version", "Value": "1.10"}]
-
-
-def test_a_function_runs_on_a_stream_with_the_name_of_a_later_command(tmp_path):
-    with Server() as server, contextlib.ExitStack() as pipes:
-        kinesis = k.client(server)
-        for name in ("apply", "delete", "get", "list"):
-            kinesis.create_stream(StreamName=name, ShardCount=1)
-            k.wait_active(kinesis, name)
-            kinesis.put_record(StreamName=name, PartitionKey="k", Data=b"record")
-            pipe = PipeProcess(server, tmp_path / f"{name}.log", (name,))
-            pipes.callback(pipe.kill)
-
-            def next_event(pipe=pipe):
-                assert pipe.process.poll() is None, pipe.log()
-                with contextlib.suppress(urllib.error.URLError):
-                    url = f"http://{pipe.runtime_api}/2018-06-01/runtime/invocation/next"
-                    return json.load(urllib.request.urlopen(url, timeout=60))
-
-            assert k.eventually(next_event, what="an event")["Records"][0]["eventSourceARN"] == k.stream_arn(name)
-        listed = run(binary(), "pipe", "list", "--output=json", ANABRANCH_ENDPOINT=server.endpoint)
-        assert listed.returncode == 0 and '"delete"' in listed.stdout, listed.stderr

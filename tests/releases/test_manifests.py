@@ -10,7 +10,7 @@ import yaml
 
 from releases import interface
 
-pytestmark = pytest.mark.parametrize("release", interface.releases(), ids=lambda release: release.name)
+pytestmark = pytest.mark.parametrize("release", interface.RELEASES, ids=lambda release: release.name)
 
 #: Rules and defaults that differ from those of a release, and why no manifest notices.
 HARMLESS = {
@@ -42,7 +42,7 @@ WIDER = (
     *(".timeout", ".tumblingWindow", ".maxRecordSize", ".batch.size", "BytesPerSecond", "RecordsPerSecond", "CallsPerSecond"),
     *("Pipe.spec.from", "Queue.spec.startingPosition", "Queue.spec.startingPosition.timestamp"),
 )
-#: The beginnings of rules that reject a manifest which gave a wrong result. docs/operate/upgrade.md names each.
+#: The beginnings of rules that reject a manifest which gave a wrong result.
 CORRECTIONS = {
     # Each dead letter failed again, and made the next one.
     "!has(self.onFailure) || !has(self.onFailure.stream) || !has(self.stream) || self.onFailure.stream != self.stream",

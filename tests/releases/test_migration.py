@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 from harness import kinesis as k
 from harness.clock import needs_faketime
 from harness.server import Server, binary, free_port
-from releases.archive import assert_kept, built
+from releases.archive import assert_kept
 from releases.stored_server import answers, data_format, plain, stored
 
 pytestmark = needs_faketime
@@ -117,8 +117,8 @@ def test_a_migration_that_is_killed_again_and_again_comes_to_its_end(old):
     assert_migrates(old)
 
 
-def test_writes_of_the_old_release_after_an_interrupted_migration_are_kept(old):
-    """The first half of the write-ahead log is an earlier state of the old release."""
+def test_writes_in_format_1_after_an_interrupted_migration_are_kept(old):
+    """The first half of the write-ahead log is an earlier state of the directory."""
     wal = newest(old, "*.log")
     whole = wal.read_bytes()
     wal.write_bytes(whole[: len(whole) // 2])
@@ -171,7 +171,7 @@ def test_too_little_space_is_reported_first_and_the_reported_size_is_enough(old,
 @pytest.mark.parametrize(
     "tail", [bytes(4096), b"\x01\x02\x03\x04\xff\x7f\x01cut short", b"\x01\x02\x03\x04\xff\x7f\x05recycled"], ids=len
 )
-def test_an_incomplete_write_of_the_old_release_is_ignored(old, pattern, tail):
+def test_an_incomplete_write_in_format_1_is_ignored(old, pattern, tail):
     with newest(old, pattern).open("ab") as file:
         file.write(tail)
     assert check(old).returncode == 0
@@ -284,24 +284,3 @@ def test_check_reads_format_1_and_does_not_migrate_it(old):
     assert run_to_end(old, "store-migration-before-removal=return(abort)") == -signal.SIGABRT
     after = subprocess.run([binary(), "check", old.data_dir, "--output=json"], capture_output=True, check=True, timeout=60)
     assert json.loads(after.stdout) == before
-
-
-@pytest.mark.nightly
-@pytest.mark.timeout(3600)
-@pytest.mark.old_release
-def test_the_real_old_release_works_until_the_switch_and_refuses_afterwards(old, monkeypatch):
-    def old_binary():
-        monkeypatch.setenv("ANABRANCH_BIN", str(built("31664f8") / "bin/anabranch"))
-        return old
-
-    assert run_to_end(old, "store-migration-before-switch=return(abort)") == -signal.SIGABRT
-    k.client(old_binary().start()).put_record(StreamName="orders", PartitionKey="key", Data=b"between two migrations")
-    old.expected = answers(old, has_tables=False)
-    old.kill()
-    monkeypatch.undo()
-    assert run_to_end(old, "store-migration-before-move=1*off->return(abort)") == -signal.SIGABRT
-    assert_refuses(old_binary(), "is not a data directory")
-    monkeypatch.undo()
-    assert_migrates(old)
-    old.stop()
-    assert_refuses(old_binary(), "has data format 2")

@@ -1,4 +1,4 @@
-"""`tail --last` of this release reads from a server of release 0.5, whose search returns only parts of large records."""
+"""Today's `tail --last` reads from a server of the last release."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ import pytest
 from api.python.test_reading_commands import KEYS, numbers, put
 from harness import kinesis as k
 from harness.server import Server, binary
-from releases.archive import built
+from releases.archive import LAST, built
 
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
-def test_the_last_records_of_an_earlier_server_are_whole_and_include_descendants(monkeypatch) -> None:
+def test_the_last_records_are_whole_and_include_descendants(monkeypatch) -> None:
     new_binary = binary()
-    monkeypatch.setenv("ANABRANCH_BIN", str(built("5cd5513") / "bin/anabranch"))
+    monkeypatch.setenv("ANABRANCH_BIN", str(built(LAST) / "bin/anabranch"))
     with Server() as server:
         monkeypatch.setenv("ANABRANCH_BIN", str(new_binary))
         kinesis = k.client(server)

@@ -41,8 +41,6 @@ AROUND_SHARDS = ("storage/shard-api", "api/gateway", "api/status", "commands")
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
 BUILT = ("python", "build")
 RELEASE_BINARY = 'ANABRANCH_BIN="$CARGO_TARGET_DIR/release/anabranch"'
-#: These tests compile a release before the last one, which takes too long for a night.
-NO_OLD_RELEASE = "-m 'not old_release'"
 #: It runs whole simulations, and tests the simulation more than the product.
 DETERMINISM = "a_seed_always_gives_the_same_trace"
 #: It compiles RocksDB and all crates from nothing, so it is a part of its own.
@@ -79,18 +77,6 @@ def check(name: str, budget_seconds: int, command: str, *inputs: str, needs: tup
 
 def compiling_check(name: str, budget_seconds: int, command: str, *inputs: str, needs: tuple[str, ...]) -> Part:
     return replace(check(name, budget_seconds, command, *inputs, needs=needs), lane=Lane.CPU)
-
-
-def tests_of_release(version: str, commit: str, budget_seconds: int) -> Part:
-    return Part(
-        f"tests-of-{version}",
-        f'cd tests && "$(../tools/setup/python.sh requirements.txt)/bin/python" -m releases.own_tests {commit}',
-        Lane.CPU,
-        (*SERVER, "tests/releases"),
-        (*BUILT, "pipe-targets"),
-        "released-tests",
-        {Stage.COMPATIBILITY: Share(budget_seconds)},
-    )
 
 
 PARTS = (
@@ -154,8 +140,6 @@ PARTS = (
     ),
     sdk("rust", 60, Lane.CPU),
     sdk("go", 60, Lane.CPU),
-    tests_of_release("0.5", "5cd5513", 450),
-    tests_of_release("0.4", "f92d422", 250),
     # Each worker keeps an installation, and many stories add one. With more workers, the probes of pods time out on two cores.
     Part(
         "cluster-stories",
@@ -186,7 +170,7 @@ PARTS = (
     # These tests run thousands of pipes and several JVMs. Beside a busy cluster, they would miss their deadlines.
     Part(
         "pipes-nightly",
-        "tools/setup/pytest.sh 4 pipes examples -m 'nightly and not old_release'",
+        "tools/setup/pytest.sh 4 pipes examples -m nightly",
         Lane.CPU,
         PIPES,
         (*BUILT, "pipe-targets"),
@@ -303,7 +287,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, "operator", "charts", "tests/bench", "tests/pipes", "tests/api/python", "tests/releases", "tools/reference"),
         BUILT,
-        stages={Stage.CI: Share(260), Stage.COMPATIBILITY: Share(100, "-m 'nightly and not old_release'")},
+        stages={Stage.CI: Share(240), Stage.COMPATIBILITY: Share(120, "-m nightly")},
     ),
     Part(
         "manual",
@@ -351,9 +335,9 @@ PARTS = (
         "health",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 health",
         Lane.WAITING,
-        (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "tests/releases/archive.py", "examples/argocd"),
+        (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "examples/argocd"),
         (*BUILT, "kubernetes"),
-        stages={Stage.COMPATIBILITY: Share(800, NO_OLD_RELEASE)},
+        stages={Stage.COMPATIBILITY: Share(800)},
     ),
     # Two KCL applications and 600 replicas take all cores.
     Part(
@@ -362,7 +346,7 @@ PARTS = (
         Lane.CPU,
         (*KUBERNETES, "tests/e2e", "tests/releases", "tests/upgrade"),
         (*BUILT, "kubernetes"),
-        stages={Stage.COMPATIBILITY: Share(600, NO_OLD_RELEASE)},
+        stages={Stage.COMPATIBILITY: Share(600)},
     ),
     Part(
         "gitops",
@@ -458,14 +442,6 @@ PARTS = (
         Lane.CPU,
         (*RUST, *HARNESS, "tests/mutations", "tests/api/python", "tests/durability", "tests/pipes", "tests/fuzz"),
         ("rocksdb", "python"),
-        stages=IN_RELEASE,
-    ),
-    Part(
-        "old-releases",
-        "tools/setup/pytest.sh 0 -m old_release health upgrade releases pipes",
-        Lane.CPU,
-        (*KUBERNETES, "tests/e2e", "tests/health", "tests/pipes", "tests/releases", "tests/upgrade"),
-        (*BUILT, "kubernetes", "pipe-targets"),
         stages=IN_RELEASE,
     ),
     Part(

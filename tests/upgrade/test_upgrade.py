@@ -1,11 +1,9 @@
-"""Upgrades a cluster from a release to this commit, under load, as docs/operate/upgrade.md describes it.
+"""Upgrades a cluster from the last release to this commit, under load, as docs/operate/upgrade.md describes it.
 
-The CRDs belong to the whole cluster, so a run has a cluster of its own and upgrades from one release: that of
-ANABRANCH_UPGRADE_FROM, by default the latest.
+The CRDs belong to the whole cluster, so a run has a cluster of its own.
 """
 
 import hashlib
-import os
 import subprocess
 from collections import Counter
 from pathlib import Path
@@ -14,7 +12,7 @@ import pytest
 import yaml
 
 from cluster import network
-from e2e.installation import CHART, LightLoad, Load, make_namespace, release
+from e2e.installation import CHART, LightLoad, make_namespace, release
 from e2e.node_loss import node_to_lose
 from e2e.test_internal_tls import until_tls_is_required
 from e2e.test_queues import acknowledge, ready_arn, receive
@@ -27,46 +25,41 @@ from image import anabranch as image
 from releases.archive import LAST, built
 from upgrade.consumer import Consumer
 
-RELEASE = os.environ.get("ANABRANCH_UPGRADE_FROM", LAST)
-#: The first release has neither lease tables nor pipes.
-HAS_CONSUMERS = RELEASE != "31664f8"
-HAS_QUEUES = RELEASE not in ("31664f8", "743f1a3")
 STREAM, COPY = "orders", "orders-copy"
-SHARDS = 200 if RELEASE == LAST else 2
+SHARDS = 200
 POOL = "shared"
 #: The pool has three pods, and also holds the lease tables. It waits for a pod that is lost.
 VALUES = (
     "--set=pool.minReplicas=3,pool.maxReplicas=3,pool.shardsPerPod=1000",
     "--set=gateway.defaultReplicationFactor=3,placement.replaceAfterSeconds=600",
+    # On two busy cores, a pod without a request gets no CPU time for a minute.
+    "--set=defaultResources.shard.requests.cpu=50m,pool.onePodPerNode=true",
 )
 THREE = {"replication": {"factor": 3}}
-RELEASE_MARKS = [] if RELEASE == LAST else [pytest.mark.old_release]
 
-pytestmark = [pytest.mark.timeout(3600), *RELEASE_MARKS]
+pytestmark = pytest.mark.timeout(3600)
 
 
 def released_image():
     """The default of the release's chart."""
-    chart = yaml.safe_load((built(RELEASE) / "source/charts/anabranch/Chart.yaml").read_text())
+    chart = yaml.safe_load((built(LAST) / "source/charts/anabranch/Chart.yaml").read_text())
     return f"localhost/anabranch:{chart['appVersion']}"
 
 
 def load_released_image(cluster):
     assert released_image() != image.name(), "raise the version: see RELEASING.md"
     tag = released_image().rpartition(":")[2]
-    cluster.load_image(RELEASE, lambda file: image.build(file, built(RELEASE) / "bin", tag=tag))
+    cluster.load_image(LAST, lambda file: image.build(file, built(LAST) / "bin", tag=tag))
 
 
 @pytest.fixture
 def installation(cluster):
     """The release's own chart and binaries. No value names a tag, so only the version of the chart restarts the pods."""
-    folder = built(RELEASE)
+    folder = built(LAST)
     load_released_image(cluster)
     cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
     make_namespace(cluster, "anabranch")
-    # On two busy cores, a pod without a request gets no CPU time for a minute. Both values came with the queues.
-    newer = ["--set=defaultResources.shard.requests.cpu=50m,pool.onePodPerNode=true"] if HAS_QUEUES else []
-    return release(cluster, "anabranch", *VALUES, *newer, chart=folder / "source/charts/anabranch")
+    return release(cluster, "anabranch", *VALUES, chart=folder / "source/charts/anabranch")
 
 
 def crd_versions(installation):
@@ -91,7 +84,7 @@ def roll_back(installation):
     installation.until("every pod runs the release", lambda: all_run(installation, name), 900)
     # `helm upgrade` to the release's chart would run this command. It must leave the newer CRDs alone.
     kubeconfig = {"KUBECONFIG": str(installation.cluster.kubectl.kubeconfig)}
-    subprocess.run([built(RELEASE) / "bin/anabranch-operator", "apply-crds"], env=kubeconfig, check=True, timeout=120)
+    subprocess.run([built(LAST) / "bin/anabranch-operator", "apply-crds"], env=kubeconfig, check=True, timeout=120)
     assert crd_versions(installation) == {image.version()}
 
 
@@ -147,19 +140,7 @@ def upgrade_under_load(installation, load):
     upgrade(installation)
     until_tls_is_required(installation)
     put_for_a_while(installation, load)
-    print(f"from {RELEASE}: {len(acknowledged(load))} puts, {len(load.failures)} failed, slowest {load.slowest_seconds:.2f} s")
-
-
-@pytest.mark.skipif(HAS_CONSUMERS, reason="the test with consumers covers it")
-def test_no_put_fails_and_no_record_is_lost(installation):
-    installation.stream(STREAM, 1, **THREE)
-    with Load(installation, STREAM) as load:
-        installation.kubectl("scale", f"datastream/{STREAM}", "--replicas=2")
-        installation.until("2 shards", lambda: installation.has_shards(STREAM, 2), 120)
-        upgrade_under_load(installation, load)
-        installation.kubectl("scale", f"datastream/{STREAM}", "--replicas=3")
-        installation.until("3 shards", lambda: installation.has_shards(STREAM, 3), 120)
-    load.check()
+    print(f"from {LAST}: {len(acknowledged(load))} puts, {len(load.failures)} failed, slowest {load.slowest_seconds:.2f} s")
 
 
 def over_all_shards(number):
@@ -242,7 +223,6 @@ def check_restart(consumer, kinesis):
     assert not checkpointed & set(consumer.numbers()[printed:])
 
 
-@pytest.mark.skipif(not HAS_CONSUMERS, reason="the release has neither lease tables nor pipes")
 def test_no_put_fails_and_consumers_get_each_record_once_and_in_order(installation, tmp_path):
     """Through splits, an upgrade, the loss of a node, a rollback and a second upgrade."""
     doomed = installation.cluster.state.nodes[-1]
@@ -263,7 +243,7 @@ def test_no_put_fails_and_consumers_get_each_record_once_and_in_order(installati
     batches = Producer(installation.kinesis(), STREAM, rate=10, keys=over_all_shards, interval=0.5)
 
     with poller, subscriber:
-        queue = half_done_queue(installation) if HAS_QUEUES else None
+        queue = half_done_queue(installation)
         for consumer in (poller, subscriber):
             until_all_shards_are_read(consumer, shards, early_numbers)
         installation.until("the pipe has delivered the first records", lambda: early <= set(copied(installation)), 120)
@@ -278,7 +258,7 @@ def test_no_put_fails_and_consumers_get_each_record_once_and_in_order(installati
             split(installation, load)
             upgrade_under_load(installation, load)
             no_put_failed("a split and the upgrade")
-            assert not queue or take(installation, queue, 1) == [b"waiting"]
+            assert take(installation, queue, 1) == [b"waiting"]
             split(installation, load)
             lose_node(installation, load, doomed.name)
             split(installation, load)
@@ -287,7 +267,6 @@ def test_no_put_fails_and_consumers_get_each_record_once_and_in_order(installati
             roll_back(installation)
             put_for_a_while(installation, load)
             no_put_failed("the rollback")
-            # The certificate of the first upgrade is still there.
             upgrade(installation)
         no_put_failed("the second upgrade")
 
@@ -299,7 +278,7 @@ def test_no_put_fails_and_consumers_get_each_record_once_and_in_order(installati
             check_once_and_in_order(consumer, stored)
 
     check_restart(poller, kinesis)
-    assert not queue or receive(kinesis, queue) == []
+    assert receive(kinesis, queue) == []
     expected = {data for _, data in everything} | {"last"}
     installation.until("the pipe has delivered everything", lambda: expected <= set(copied(installation)), 300)
     # A pipe delivers at least once, but it repeats only what came after its last checkpoint.

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Build a commit into the cache, once, and print its folder: release.sh COMMIT [dev|tune]
+# Build a commit, from the last release on, into the cache, once, and print its folder: release.sh COMMIT [dev|tune]
 #
 # The folder has the binaries in bin/, built with our profile of that name, and the unchanged sources in source/.
 set -euo pipefail
@@ -37,7 +37,7 @@ check_out() {
 }
 
 build() {
-  local binaries=(anabranch anabranch-operator) flags=()
+  local binaries=(anabranch anabranch-operator anabranch-bench) flags=()
   echo "setup: compiling $name with the $profile profile, once" >&2
   rm -rf "$folder"
   mkdir -p "$folder/source" "$folder/bin"
@@ -49,13 +49,9 @@ build() {
   # shellcheck source=tools/setup/cargo-env.sh
   . "$setup/cargo-env.sh" "$profile"
   "$setup/release_workspace.py" "$root" "$work/source"
-  [ ! -e "$work/source/tests/bench/Cargo.toml" ] || binaries+=(anabranch-bench)
   if [ "$profile" = dev ]; then
     flags+=(--package=our-features)
     export CARGO_INCREMENTAL=0
-  elif ! grep --quiet '^\[profile.tune\]' "$folder/source/Cargo.toml"; then
-    # Up to 0.5.0, the servers for HTTP and gRPC are compiled in this crate.
-    flags+=(--config profile.tune.package.anabranch-server.opt-level=3)
   fi
   seed_target
   (cd "$work/source" && CARGO_TARGET_DIR=$work/target cargo build --profile "$profile" "${flags[@]}" "${binaries[@]/#/--package=}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Let a copy of an earlier release reuse our compiled dependencies: release_workspace.py OUR_ROOT COPY.
+"""Let a copy of another commit reuse our compiled dependencies: release_workspace.py OUR_ROOT COPY.
 
-Cargo reuses a dependency only if its version, features, profile and flags are the same. The release keeps its code and the
+Cargo reuses a dependency only if its version, features, profile and flags are the same. The copy keeps its code and the
 versions in its lock file. It gets our profiles, our flags and the features that we select.
 """
 
@@ -30,7 +30,7 @@ def locked(lock: Path) -> dict[tuple[str, str], str]:
 
 
 def select_our_features(ours: Path, copy: Path) -> None:
-    """Adds a member that depends on our crate of features, and locks the libraries that only we have."""
+    """Replaces their crate of features by one that depends on ours, and locks the libraries that only we have."""
     member = copy / FEATURES
     shutil.rmtree(member, ignore_errors=True)
     (member / "src").mkdir(parents=True)
@@ -47,8 +47,6 @@ def select_our_features(ours: Path, copy: Path) -> None:
 def main() -> None:
     ours, copy = map(Path, sys.argv[1:])
     manifest = tables(copy / "Cargo.toml", profiles=False) + tables(ours / "Cargo.toml", profiles=True)
-    if f'"{FEATURES}"' not in manifest:
-        manifest = manifest.replace("members = [", f'members = ["{FEATURES}", ', 1)
     (copy / "Cargo.toml").write_text(manifest)
     select_our_features(ours, copy)
     for name in (".cargo/config.toml", "rust-toolchain.toml"):

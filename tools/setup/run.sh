@@ -10,11 +10,6 @@ admin=${ANABRANCH_ADMIN_LISTEN:-127.0.0.1:9567}
 if [ "${ANABRANCH_PROFILE:-dev}" = dev ]; then
   binary=${ANABRANCH_BIN:-$target/debug/anabranch}
   profile="the dev profile, which builds faster. For full speed: make run PROFILE=release"
-  # Scripts know this path from the releases in which `make run` built it. Cargo replaces the link in a release build.
-  if [ ! -e "$target/release/anabranch" ]; then
-    mkdir -p "$target/release"
-    ln --symbolic --force ../debug/anabranch "$target/release/anabranch"
-  fi
 else
   binary=${ANABRANCH_BIN:-$target/$ANABRANCH_PROFILE/anabranch}
   profile="the $ANABRANCH_PROFILE profile. For quick rebuilds: make run PROFILE=dev"

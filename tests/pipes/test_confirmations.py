@@ -111,8 +111,8 @@ def test_the_key_of_a_document_can_come_from_the_mapping(kinesis, make_stream, s
     assert re.fullmatch(action + rb'\n{"shop":"a:b","id":"7"}\n', index.requests[0].body)
 
 
-def test_a_pipe_of_release_743f1a3_keeps_its_document_ids(server, kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
-    """That release counted only the members of an aggregate that pass the filter."""
+def test_a_pipe_with_a_zero_based_lease_keeps_its_short_ids(server, kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
+    """A short ID counts only the members of an aggregate that pass the filter."""
     stream, aggregate, index = make_stream(), AggRecord(), stand_in(accept)
     for number in range(4):
         aggregate.add_user_record("k", json.dumps({"n": number}))

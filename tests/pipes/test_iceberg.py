@@ -166,9 +166,9 @@ def test_a_batch_whose_snapshot_has_expired_is_not_appended_again(server, kinesi
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("case", ["listed", "committed", "missing"])
-def test_an_expired_batch_of_release_743f1a3_is_found_or_asked_for(server, kinesis, make_stream, start_pipe, catalog, case):
-    """That release has cut 1.5 to 1, and noted its batch only in the snapshot."""
-    delivery, name, batch = Delivery(kinesis, make_stream, start_pipe), f"web.former_{case}", name_of_now()
+def test_an_expired_batch_of_an_unversioned_plan_is_found_or_asked_for(server, kinesis, make_stream, start_pipe, catalog, case):
+    """Its worker has cut 1.5 to 1, and noted its batch only in the snapshot."""
+    delivery, name, batch = Delivery(kinesis, make_stream, start_pipe), f"web.unversioned_{case}", name_of_now()
     catalog.create(name, Schema(NestedField(1, "id", LongType())))
     table = catalog.client.load_table(name)
     file = f"{table.location()}/data/{f'{delivery.stream}-{batch}-0' if case == 'listed' else 'compacted'}.parquet"

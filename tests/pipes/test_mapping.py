@@ -113,7 +113,7 @@ def test_an_inferred_column_widens_from_the_next_file_on_and_says_so(delivery, s
     assert [repr(it) for it in prices] == ["10", "10.49", "11.0", "'12345678901234567.89'"]
 
 
-def test_a_pending_file_of_743f1a3_is_not_written_again_under_a_new_path(delivery, store, kinesis, server):
+def test_a_pending_file_of_an_unversioned_plan_is_not_written_again_under_a_new_path(delivery, store, kinesis, server):
     delivery.put(
         [{"id": 1, "zone": "a/b"}, gzip.compress(b'{"id": 2, "zone": "c/d"}'), {"id": 4, "zone": "c/d"}, {"id": 3, "zone": "a/b"}]
     )

@@ -12,7 +12,7 @@ from pipes import kpl
 from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, merge, owner, split
 from pipes.programs import PipeProcess
 from pipes.sources import Kinesalite
-from pipes.stand_ins import Moto, manifests, put
+from pipes.stand_ins import Moto, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
 from pipes.test_formats import SHARD, listed, stored
@@ -27,7 +27,6 @@ from harness.credentials import OWNER, Key
 from harness.lossy_proxy import Link
 from harness.server import Server, binary
 from harness.waiting import eventually
-from releases.archive import built
 
 
 @pytest.fixture(scope="module")
@@ -374,35 +373,6 @@ def test_resent_members_have_the_order_of_their_own_shard_at_the_source(site, se
     start_pipe(mirror.manifest())
     anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
     assert mirror.copies() == kpl.by_key([*at_source, (other, b"1")])
-
-
-@pytest.mark.nightly
-@pytest.mark.old_release
-def test_a_release_without_mirrors_runs_its_other_pipes_and_leaves_the_mirror_alone(site, monkeypatch):
-    """The source has the name of a local stream, which that release must not copy."""
-    with Server() as server:
-        mirror = Mirror(site, server)
-        for stream in (mirror.name, "copy"):
-            create(mirror.here, stream, 1)
-        apply(
-            server,
-            mirror.manifest() + "---\n" + manifests({"local": {"stream": mirror.name, "to": {"stream": {"name": "copy"}}}}),
-        )
-        mirror.write()
-        mirror.wait_for_copies()
-        server.stop()
-        with monkeypatch.context() as old:
-            old.setenv("ANABRANCH_BIN", str(built("cda7e7b") / "bin/anabranch"))
-            server.start()
-            before = mirror.copies()
-            mirror.write()
-            put(mirror.here, mirror.name, "local")
-            assert [it["Data"] for it in k.read_all(mirror.here, "copy", SHARD, at_least=1)] == [b"local"]
-            assert mirror.copies() == before
-            server.stop()
-        server.start()
-        mirror.wait_for_copies()
-        assert len(mirror.copies()) == len(mirror.written)
 
 
 @needs_faketime

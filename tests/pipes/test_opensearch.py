@@ -204,8 +204,8 @@ def test_a_higher_version_of_another_pipe_loses_no_update(kinesis, make_stream, 
 
 
 @pytest.fixture
-def upgraded(tmp_path):
-    """A server of its own, because a pipe of release 743f1a3 looks for others. `start` runs pipes that this release has begun."""
+def zero_based(tmp_path):
+    """A server of its own, because a pipe with a zero-based lease looks for others. `start` runs such pipes."""
     processes = []
 
     def start(pipes: dict[str, dict]) -> PipeProcess:
@@ -226,7 +226,7 @@ def upgraded(tmp_path):
 
 
 def aggregate(kinesis, *numbers: int) -> str:
-    """Puts one record, and returns the ID that release 743f1a3 gives its first document."""
+    """Puts one record, and returns the short ID of its first document."""
     packed = AggRecord()
     for number in numbers:
         packed.add_user_record("k", json.dumps({"n": number}))
@@ -240,9 +240,9 @@ def numbers(opensearch, index: str) -> list[int]:
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("kind", ["index", "alias"])
-def test_two_pipes_of_release_743f1a3_share_an_index(upgraded, opensearch, kind):
-    """They have the same former IDs. The first record was in flight, and only one of them has stored its document."""
-    _, kinesis, start = upgraded
+def test_two_pipes_with_short_ids_share_an_index(zero_based, opensearch, kind):
+    """They have the same short IDs. The first record was in flight, and only one of them has stored its document."""
+    _, kinesis, start = zero_based
     index = f"shared-{kind}"
     if kind == "alias":
         for number in (1, 2):
@@ -255,13 +255,13 @@ def test_two_pipes_of_release_743f1a3_share_an_index(upgraded, opensearch, kind)
 
 
 @pytest.mark.nightly
-def test_a_pipe_of_release_743f1a3_changes_its_ids_after_the_upgrade(upgraded, opensearch):
-    server, kinesis, start = upgraded
+def test_a_pipe_changes_from_short_ids_to_full_ones(zero_based, opensearch):
+    server, kinesis, start = zero_based
     pipes = {"lone": {"to": {"opensearch": {"url": opensearch.url, "index": "lone"}}}}
     opensearch.request("lone", "PUT")
-    former = aggregate(kinesis, 1)
+    short = aggregate(kinesis, 1)
     process = start(pipes)
-    eventually(lambda: list(documents(opensearch, "lone")) == [("lone", former)], what="the former ID")
+    eventually(lambda: list(documents(opensearch, "lone")) == [("lone", short)], what="the short ID")
     process.stop()
     switch = stored(server, "documents/lone")
     # As if its minute were over.
@@ -282,11 +282,11 @@ def handler(event, context):
 
 
 @pytest.mark.nightly
-def test_a_transformed_aggregate_in_flight_across_the_upgrade_is_there_once(upgraded, opensearch, start_function):
-    """Release 743f1a3 numbered the members that the function had kept."""
-    _, kinesis, start = upgraded
-    former = aggregate(kinesis, 0, 1, 2, 3)
-    for key, number in {former: 1, f"{former}-1": 3}.items():
+def test_a_transformed_aggregate_in_flight_with_short_ids_is_there_once(zero_based, opensearch, start_function):
+    """A short ID numbers the members that the function has kept."""
+    _, kinesis, start = zero_based
+    short = aggregate(kinesis, 0, 1, 2, 3)
+    for key, number in {short: 1, f"{short}-1": 3}.items():
         opensearch.request(f"transformed/_create/{key}", "PUT", {"n": number})
     aggregate(kinesis, 5)
     process = start({"lone": {"transform": {}, "to": {"opensearch": {"url": opensearch.url, "index": "transformed"}}}})

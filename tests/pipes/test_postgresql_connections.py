@@ -82,7 +82,7 @@ def test_each_sslmode_connects_as_libpq_does(server, kinesis, make_stream, start
         for at, target in enumerate(targets):
             postgres.query(f"CREATE TABLE t{at} (id int, tls bool DEFAULT has_tls())")
             pipes[f"{stream}-{at}x"] = {"stream": stream, "to": {"postgresql": {**target, "table": f"t{at}"}}}
-        # In release 743f1a3, `require` checked the certificate. Its pipes go on doing so, unless they get a CA.
+        # For a pipe with a zero-based lease, `require` checks the certificate, unless the pipe has a CA.
         former = {f"{stream}-former": "", f"{stream}-former-with-ca": f"&{ca}"}
         postgres.query("CREATE TABLE former (pipe text DEFAULT current_setting('application_name'), id int)")
         store(server, {f"lease/{name}": LEASE for name in former})
@@ -96,7 +96,7 @@ def test_each_sslmode_connects_as_libpq_does(server, kinesis, make_stream, start
             eventually(lambda is_told=is_told: any(map(is_told, process.log().splitlines())), what=f"the reason of {name}")
         found = "SELECT " + ", ".join(f"(SELECT tls FROM t{at})" for at in range(len(targets)))
         eventually(lambda: postgres.query(found) == [tuple(expected)], what="the rows")
-        eventually(lambda: postgres.query("SELECT pipe FROM former"), what="a row of a former pipe")
+        eventually(lambda: postgres.query("SELECT pipe FROM former"), what="a row of a pipe with a zero-based lease")
         assert postgres.query("SELECT pipe FROM former") == [(f"{stream}-former-with-ca",)]
 
         # Without extensions, `openssl x509` writes version 1 of X.509, which rustls cannot verify.

@@ -106,27 +106,26 @@ def test_no_proxy_exempts_a_source_and_the_state_names_a_proxy_that_refuses(site
     assert PASSWORD not in worker.log()
 
 
-def test_a_stream_target_uses_the_proxy_only_if_it_has_no_direct_way(server, kinesis, make_stream, start):
-    """Release 0.4 ignored the proxy, so one that denies the target must do no harm."""
-    stream, copies = make_stream(), {server.port: make_stream(), free_port(): make_stream()}
+def test_a_stream_target_with_an_endpoint_uses_the_proxy_unless_no_proxy_exempts_it(server, kinesis, make_stream, start):
+    stream, copies = make_stream(), {"127.0.0.1": make_stream(), "localhost": make_stream()}
     put(kinesis, stream, "record")
-    targets = [{"name": name, "endpoint": f"http://127.0.0.1:{port}", "credentials": "keys"} for port, name in copies.items()]
+    targets = [{"name": name, "endpoint": f"http://{host}:{server.port}", "credentials": "keys"} for host, name in copies.items()]
     pipes = {it["name"]: {"stream": stream, "to": {"stream": it}} for it in targets}
-    [blocked] = copies.keys() - {server.port}
-    with ForwardProxy({blocked: server.port}) as proxy:
-        start(manifests(pipes, keys={"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret"}), HTTP_PROXY=proxy.url)
+    manifest = manifests(pipes, keys={"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret"})
+    with ForwardProxy({server.port: server.port}) as proxy:
+        start(manifest, HTTP_PROXY=proxy.url, NO_PROXY="localhost")
         for name in copies.values():
             assert [it["Data"] for it in k.read_all(kinesis, name, SHARD, at_least=1)] == [b"record"]
-    assert {it.target for it in proxy.requests} == {f"http://127.0.0.1:{blocked}/"}
+    assert {it.target for it in proxy.requests} == {f"http://127.0.0.1:{server.port}/"}
 
 
-def test_a_mirror_does_not_use_a_proxy_if_it_has_a_direct_way(site, server, start):
+def test_a_mirror_does_not_bypass_a_proxy_that_denies_its_source(site, server, start):
     mirror = Mirror(site, server)
     mirror.write()
     with ForwardProxy({}) as proxy:
         start(mirror.manifest(), HTTP_PROXY=proxy.url)
-        mirror.wait_for_copies()
-    assert proxy.requests == []
+        mirror.wait_for("HTTP 403")
+    assert {port_of(it.target.rstrip("/")) for it in proxy.requests} == {site.port}
 
 
 def test_a_function_is_called_directly(kinesis, make_stream, start, start_function):
@@ -139,18 +138,19 @@ def test_a_function_is_called_directly(kinesis, make_stream, start, start_functi
     assert proxy.requests == []
 
 
-def test_a_command_uses_the_proxy_only_for_another_machine_that_it_does_not_reach(server, make_stream):
-    stream, blocked = make_stream(), free_port()
+def test_a_command_uses_the_proxy_unless_the_endpoint_is_on_loopback_or_exempt(server, make_stream):
+    stream = make_stream()
 
-    def streams(endpoint: str) -> subprocess.CompletedProcess[str]:
+    def describe(host: str, no_proxy: str = "") -> str:
         keys = {"AWS_ACCESS_KEY_ID": OWNER.access_key, "AWS_SECRET_ACCESS_KEY": OWNER.secret_key}
-        environment = os.environ | keys | {"HTTP_PROXY": proxy.url, "NO_PROXY": ""}
-        command = [binary(), "streams", "describe", stream, "--endpoint-url", endpoint]
-        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+        environment = os.environ | keys | {"HTTP_PROXY": proxy.url, "NO_PROXY": no_proxy}
+        command = [binary(), "streams", "describe", stream, "--endpoint-url", f"http://{host}:{server.port}"]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60).stdout
 
     # The resolver reads 127.1 as 127.0.0.1. The client takes it for the name of another machine.
-    with ForwardProxy({blocked: server.port}) as proxy:
-        assert stream in streams(f"http://127.1:{server.port}").stdout
-        assert "check that a server runs at" in streams(f"http://127.0.0.1:{blocked}").stderr
+    with ForwardProxy({server.port: server.port}) as proxy:
+        assert stream in describe("127.0.0.1")
+        assert stream in describe("127.1", no_proxy="127.1")
         assert proxy.requests == []
-        assert stream in streams(f"http://127.1:{blocked}").stdout
+        assert stream in describe("127.1")
+    assert {it.target for it in proxy.requests} == {f"http://127.1:{server.port}/"}

@@ -67,10 +67,10 @@ def test_resent_members_arrive_once(kinesis, stream, deliver, members):
 
 
 def test_an_aggregate_without_every_sign_of_the_kpl_is_delivered(kinesis, stream, deliver):
-    copied_by_release_0_3 = [{"PartitionKey": "a", "Data": kpl.pack(it)} for it in (OWN + OTHERS, OTHERS + OWN)]
+    without_hash_key = [{"PartitionKey": "a", "Data": kpl.pack(it)} for it in (OWN + OTHERS, OTHERS + OWN)]
     of_another_library = {**entry(MEMBERS), "PartitionKey": MEMBERS[0][0]}
     routed_by_another_key = {**entry(MEMBERS), "ExplicitHashKey": str(kpl.hash_key(OWN[1][0]))}
-    kinesis.put_records(StreamName=stream, Records=[*copied_by_release_0_3, of_another_library, routed_by_another_key])
+    kinesis.put_records(StreamName=stream, Records=[*without_hash_key, of_another_library, routed_by_another_key])
     assert deliver(stream) == sorted(DATA * 4)
 
 

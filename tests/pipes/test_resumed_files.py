@@ -37,7 +37,7 @@ def delivery(kinesis, make_stream, start_pipe) -> Delivery:
 
 
 def plan_up_to_now(server, delivery: Delivery, name: str = NAME, **members) -> None:
-    """Without `paths`, it is a plan of release 743f1a3."""
+    """Without `paths`, it is an unversioned plan."""
     end = read_all(delivery.kinesis, delivery.stream, SHARD, at_least=1)[-1]["SequenceNumber"]
     plan = {"name": name, "ends": {SHARD: end}, **members}
     write_state(server, {f"lease/{delivery.stream}": LEASE, f"file/{delivery.stream}": plan})
@@ -75,7 +75,7 @@ def write_only(store: Store, *dropped_headers: str) -> StandIn:
     return StandIn(answer)
 
 
-@pytest.mark.parametrize("members", [{"paths": 2, "records": 3}, {}], ids=["current", "743f1a3"])
+@pytest.mark.parametrize("members", [{"paths": 2, "records": 3}, {}], ids=["current", "unversioned"])
 def test_a_write_only_bucket_keeps_a_file_with_expired_records(server, store, delivery, members):
     """The file has the record 1, which the stream no longer has. The file of the other folder is missing."""
     delivery.put([{"id": 2, "kind": "a"}, {"id": 3, "kind": "b"}])
@@ -98,7 +98,7 @@ def test_a_write_only_store_that_ignores_conditions_stops_the_pipe_before_a_loss
 
 
 def test_a_record_in_a_written_file_is_not_rejected_by_newer_rules(server, store, delivery):
-    """Release 743f1a3 has cut 19.99 to 19. The record of the other folder is in no file, so it is rejected."""
+    """The worker of the unversioned plan has cut 19.99 to 19. The record of the other folder is in no file, so it is rejected."""
     delivery.put([{"id": 19.99, "kind": "a"}, {"id": 1.5, "kind": "b"}])
     plan_up_to_now(server, delivery)
     path = store.folder / "records" / delivery.name / "kind=a" / f"{delivery.stream}-{NAME}.parquet"
@@ -127,8 +127,8 @@ def test_a_record_in_a_loaded_file_is_not_rejected_by_newer_rules(server, store,
     assert delivery.rejected() == []
 
 
-def test_a_merged_shard_that_release_743f1a3_began_early_stays_in_its_plan(server, kinesis, store, delivery):
-    """That release knew only one parent of the merged shard, because the other is younger than its list of shards."""
+def test_a_merged_shard_that_began_early_stays_in_its_unversioned_plan(server, kinesis, store, delivery):
+    """Its worker knew only one parent of the merged shard, because the other is younger than its list of shards."""
     stream, shard = delivery.stream, lambda number: f"shardId-{number:012}"
 
     def split(number: int, at: int) -> None:

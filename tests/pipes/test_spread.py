@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 import threading
-import time
 from pipes.programs import Store
 from pipes.stand_ins import manifests
 from pipes.test_control import anabranch
@@ -19,7 +18,6 @@ from aws_kinesis_agg.aggregator import AggRecord
 from harness import kinesis as k
 from harness.kinesis import eventually
 from harness.waiting import wait_until_stable
-from releases.archive import built
 
 KEYS, FILE_RECORDS = 40, 20
 #: In each put. Three workers need 30 documents a second, also when a put takes long on a busy machine.
@@ -123,28 +121,3 @@ def test_a_record_that_blocks_another_worker_is_shown_and_skipped(server, pipes,
     eventually(lambda: listed(server, pipes.rows)["Unmapped"] == "1 value had no column: more", what="its field")
     state = "running, but records were recently discarded"
     eventually(lambda: listed(server, pipes.rows)["State"] == state, what="the skipped record of the other worker")
-
-
-@pytest.mark.nightly
-@pytest.mark.timeout(3600)
-@pytest.mark.old_release
-def test_pipes_continue_through_a_rolling_upgrade_and_a_rollback(server, pipes, start_pipe, monkeypatch):
-    def start_old():
-        with monkeypatch.context() as old:
-            old.setenv("ANABRANCH_BIN", str(built("743f1a3") / "bin/anabranch"))
-            return start_pipe(pipes.manifest)
-
-    old = start_old()
-    with pipes.producing():
-        pipes.wait_for_workers(1)
-        new = [start_pipe(pipes.manifest) for _ in range(2)]
-        time.sleep(20)
-        assert [stored(server, f"layout/{name}") for name in pipes.names] == [None, None]
-        old.stop()
-        pipes.wait_for_workers(2)
-        # Without a hand-over.
-        for process in new:
-            process.kill()
-        start_old()
-        pipes.wait_for_workers(1)
-    pipes.check_each_record_once_and_in_order()

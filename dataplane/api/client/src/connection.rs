@@ -7,13 +7,13 @@ use std::time::Duration;
 use anabranch_transfer::Upload;
 use bytes::Bytes;
 use http::uri::PathAndQuery;
-use http::{Request, Response, StatusCode, Uri, header};
+use http::{Request, Response, Uri, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::{Endpoint, Route};
 use crate::proxy::Proxy;
@@ -38,9 +38,6 @@ const DEDICATED_BUFFER_BYTES: usize = 32 << 10;
 /// The receive buffer of a dedicated socket on a [`Route::Local`], small enough for hundreds of them. Linux doubles it. A connection
 /// carries at most this much in one round trip, so all other sockets leave the size to the kernel.
 const LOCAL_SOCKET_BYTES: u32 = 128 << 10;
-
-/// How long [`Route::DirectFirst`] tries before it uses the proxy. Linux repeats a lost SYN after one and after three seconds.
-const DIRECT_TIMEOUT: Duration = Duration::from_secs(4);
 
 type RequestBody = Upload<Full<Bytes>>;
 
@@ -126,7 +123,7 @@ impl Connections {
     ) -> Self {
         let proxy = match route {
             Route::Local | Route::Direct => None,
-            Route::DirectFirst | Route::Proxied => Proxy::of(&endpoint),
+            Route::Proxied => Proxy::of(&endpoint),
         };
         Self {
             endpoint,
@@ -184,17 +181,14 @@ impl Connections {
         }
     }
 
-    /// Returns a connection to the pool. Its response, which had `status`, must have been read to the end.
-    pub fn release(&self, sender: Sender, status: StatusCode) {
-        let is_kept = match sender {
-            Sender::Http1(_) => true,
-            // The error may be that of a proxy that does not reach the server. A new connection may be a direct one.
-            Sender::Forwarded(_) => status.is_success(),
-            // It has stayed in the pool, because all calls share it.
-            Sender::Http2(_) => false,
-        };
+    /// Returns a connection to the pool. Its response must have been read to the end.
+    pub fn release(&self, sender: Sender) {
+        // An HTTP/2 connection has stayed in the pool, because all calls share it.
+        if matches!(sender, Sender::Http2(_)) {
+            return;
+        }
         let mut idle = self.idle.lock();
-        if is_kept && idle.len() < IDLE_MAX {
+        if idle.len() < IDLE_MAX {
             idle.push(Idle::new(sender));
         }
     }
@@ -210,7 +204,7 @@ impl Connections {
         }
     }
 
-    /// Names the server in `request` in the way that `sender` needs. The request may have been meant for another connection.
+    /// Names the server in `request` in the way that `sender` needs.
     fn address(&self, request: &mut Request<RequestBody>, sender: &Sender) {
         let path = request.uri().path_and_query().cloned();
         let path = path.unwrap_or_else(|| PathAndQuery::from_static("/"));
@@ -224,7 +218,7 @@ impl Connections {
         match (sender, &self.proxy) {
             (Sender::Forwarded(_), Some(proxy)) => proxy.authorize(headers),
             (Sender::Http2(_), _) => drop(headers.remove(header::HOST)),
-            _ => drop(headers.remove(header::PROXY_AUTHORIZATION)),
+            _ => {}
         }
     }
 
@@ -235,11 +229,6 @@ impl Connections {
                 .start(connected.map_err(SendError::Connect)?, sharing)
                 .await;
         };
-        if self.route == Route::DirectFirst
-            && let Some(connected) = self.try_directly().await
-        {
-            return self.start(connected, sharing).await;
-        }
 
         let failed = |error: io::Error| SendError::Connect(proxy.failure(&error));
         let to_proxy = proxy.connect(self.tls.as_ref()).await.map_err(failed)?;
@@ -255,13 +244,6 @@ impl Connections {
         let is_small = self.route == Route::Local && sharing == Sharing::Dedicated;
         let addresses = socket::addresses(&self.endpoint).await?;
         socket::connect(&addresses, is_small.then_some(LOCAL_SOCKET_BYTES)).await
-    }
-
-    /// Connects without the proxy, unless a firewall prevents that. A slow name server does not count against the time.
-    async fn try_directly(&self) -> Option<Socket> {
-        let addresses = socket::addresses(&self.endpoint).await.ok()?;
-        let connecting = socket::connect(&addresses, None);
-        timeout(DIRECT_TIMEOUT, connecting).await.ok()?.ok()
     }
 
     /// Starts TLS and HTTP on a connection to the server.
@@ -378,13 +360,10 @@ mod tests {
             let pool = Connections::new(endpoint, None, protocol, Route::Direct);
             let (socket, _server) = tokio::io::duplex(4096);
             let sender = pool.start(Box::new(socket), Sharing::Pooled).await;
-            pool.release(sender.expect("open"), StatusCode::OK);
+            pool.release(sender.expect("open"));
 
             tokio::time::sleep(Duration::from_secs(5)).await;
-            pool.release(
-                pool.take_idle().expect("a recent connection"),
-                StatusCode::OK,
-            );
+            pool.release(pool.take_idle().expect("a recent connection"));
             tokio::time::sleep(Duration::from_secs(40)).await;
             assert!(pool.take_idle().is_none(), "{protocol:?}");
         }

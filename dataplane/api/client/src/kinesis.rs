@@ -447,7 +447,7 @@ impl Kinesis {
             }
             bytes.extend_from_slice(&piece);
         }
-        self.connections.release(pending.sender, head.status);
+        self.connections.release(pending.sender);
         Ok(Response::from_parts(head, bytes.into()))
     }
 

@@ -15,7 +15,8 @@ pub async fn read_page(endpoint: &Endpoint, path: &str, bytes_max: usize) -> any
         Scheme::Http => None,
         Scheme::Https => Some(trust::tls_config(None).map_err(anyhow::Error::msg)?),
     };
-    let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1, Route::Direct);
+    let route = Route::of_command(endpoint);
+    let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1, route);
     let request = Request::get(path)
         .header(header::HOST, endpoint.authority())
         .body(UploadProgress::default().follow(Full::default()))?;

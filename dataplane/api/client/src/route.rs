@@ -1,5 +1,7 @@
 //! How a client reaches its server.
 
+use crate::Endpoint;
+
 /// The way from a client to its server. The proxy is the one that `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY` name for the
 /// endpoint. If they name none, each route is direct.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -8,9 +10,17 @@ pub enum Route {
     Local,
     /// Directly, over any distance.
     Direct,
-    /// Through the proxy, but only if a direct connection fails. This is for clients that ignored the proxy up to release 0.4: their
-    /// users may have one that does not reach the server.
-    DirectFirst,
     /// Through the proxy.
     Proxied,
+}
+
+impl Route {
+    /// The route of the command line. A proxy would take a loopback address for one of its own machine.
+    pub(crate) fn of_command(endpoint: &Endpoint) -> Self {
+        if endpoint.is_loopback() {
+            Self::Direct
+        } else {
+            Self::Proxied
+        }
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, group_digits, print_line, print_message,
 };
-use anabranch_client::{Position, Route};
+use anabranch_client::{Kinesis, Position, Route};
 use anabranch_crds::{DesiredPipe, Manifests, Pipe};
 use anabranch_pipes::local::{LocalFunctions, LocalWorker, follow_health, new_worker_id};
 use anabranch_pipes::{ConfiguredPipe, Environment, Preview, PreviewedRecord, preview};
@@ -30,19 +30,23 @@ fn read_pipes(file: &Path) -> Result<Manifests, Failure> {
     Ok(manifests)
 }
 
-/// Opens the Runtime API of each function, until the environment is dropped.
-async fn environment(
-    pipes: &[DesiredPipe],
-    client: &ClientArgs,
-    runtime_api: SocketAddr,
-) -> Result<Environment, Failure> {
+fn connect_to_own_server(client: &ClientArgs) -> Result<Kinesis, Failure> {
     // A worker never calls its own server through a proxy. But unlike a pod, this process can be far from that server.
     let route = if client.endpoint()?.is_loopback() {
         Route::Local
     } else {
         Route::Direct
     };
-    let kinesis = Arc::new(client.connect()?.with_route(route));
+    Ok(client.connect()?.with_route(route))
+}
+
+/// Opens the Runtime API of each function, until the environment is dropped.
+async fn environment(
+    pipes: &[DesiredPipe],
+    client: &ClientArgs,
+    runtime_api: SocketAddr,
+) -> Result<Environment, Failure> {
+    let kinesis = Arc::new(connect_to_own_server(client)?);
     let mut functions = LocalFunctions::new(runtime_api);
     for pipe in pipes {
         functions.open(pipe, None).await?;
@@ -179,7 +183,7 @@ pub(super) async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
 
 /// The pipe that sends `stream` to a function whose process the user starts.
 async fn function_on(stream: &str, args: &PipeArgs) -> Result<DesiredPipe, Failure> {
-    let kinesis = args.client.connect()?;
+    let kinesis = connect_to_own_server(&args.client)?;
     // A pipe may start before its server. Then only the clock of this machine is known.
     let from = server_time::resolve(&kinesis, args.from.clone())
         .await

@@ -117,6 +117,12 @@ pub struct PipeLease {
     pub unknown: Map<String, Value>,
 }
 
+/// Whether a stored [`PipeLease`] counts its generations from 0, and not from the time of the pipe's creation. Such a pipe has its own
+/// rules for TLS to PostgreSQL and for document IDs in OpenSearch, for as long as it exists.
+pub fn is_zero_based_lease(lease: &Value) -> bool {
+    lease["generation"].as_u64().unwrap_or(0) < 1 << 32
+}
+
 /// Whether a pipe works, and why not. The phases are ordered by how urgently they need a person.
 ///
 /// Workers and clients of other releases decode this type, so it gets no new variant.
@@ -147,7 +153,7 @@ pub struct StoredPipeHealth {
     pub is_starting: bool,
     /// One sentence.
     pub state: String,
-    /// Releases before 0.5 store neither this member nor the next three.
+    /// A stored report may lack this member and the next three.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<PipePhase>,
     /// See [`StateSentence`].
@@ -183,19 +189,19 @@ pub struct StoredPipeHealth {
     /// Such as `db:5432, table orders`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_detail: Option<String>,
-    /// Release 0.3 stores none.
+    /// `None` in a report that was stored without counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counts: Option<PipeCounts>,
     /// `None` if the pipe keeps no dead letters with their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<StoredDeadLetters>,
-    /// `None` if the pipe has `onFailure` and has discarded nothing. Releases before 0.6 store none.
+    /// `None` if the pipe has `onFailure` and has discarded nothing. A stored report may also lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discards: Option<StoredDiscards>,
     /// The field `standby` of the manifest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_standby: bool,
-    /// Whether a record can replace or delete a row or a document. Releases before 0.6 store none.
+    /// Whether a record can replace or delete a row or a document.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub upserts: bool,
     /// Only for a mirror. Its `stream` is its target.
@@ -210,6 +216,17 @@ pub struct StoredPipeHealth {
 }
 
 impl StoredPipeHealth {
+    /// The phase. For an entry without that member, it follows from the others, which do not tell an outage from a wrong setting.
+    pub fn known_phase(&self) -> Option<PipePhase> {
+        match self.phase {
+            None if self.blocked.is_some() => Some(PipePhase::Blocked),
+            None if self.is_starting => Some(PipePhase::Starting),
+            None if self.state == PAUSED_STATE => Some(PipePhase::Paused),
+            None if self.is_ready => Some(PipePhase::Running),
+            stored => stored,
+        }
+    }
+
     pub fn filtered_records(&self) -> u64 {
         self.counts.unwrap_or_default().filtered
     }
@@ -247,14 +264,14 @@ pub struct TargetDifference {
 pub struct MirrorProgress {
     /// The ARN of the source.
     pub source: String,
-    /// `source.endpoint` of the manifest, as scheme, host and port. `None` for AWS, and from release 0.4.
+    /// `source.endpoint` of the manifest, as scheme, host and port. `None` for AWS, and in a report that was stored without it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
     /// The generation of the lease. After a move, the times start again.
     pub generation: u64,
     /// The creation time of the source. `None` until the source has responded.
     pub source_created: Option<i64>,
-    /// The origin ID of the source. `None` unless it is an Anabranch of release 0.5 or later.
+    /// The origin ID of the source. `None` unless its description has one, as that of Anabranch does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_origin_id: Option<i64>,
     /// When the mirror first reached the source, by the worker's clock. No copy in the target is older.
@@ -309,7 +326,7 @@ pub struct StoredDeadLetters {
     /// Whether a replay can replace newer rows or documents.
     pub needs_overwrite: bool,
     pub written: LetterCounts,
-    /// `written` lacks the dead letters before this time: those of release 0.3, and those in an earlier destination. 0 after
+    /// `written` lacks the dead letters before this time: those that no worker has counted, and those in an earlier destination. 0 after
     /// a recount.
     pub counted_since: i64,
 }
@@ -361,7 +378,7 @@ impl PipeStarts {
 
 /// The [`StoredPipeHealth::state`] of a pipe until all its shards are read.
 pub const STARTING: &str = "starting";
-/// The [`StoredPipeHealth::state`] of a pipe whose workers have stopped for a pause. Release 0.2 has no other sign of a pause.
+/// The [`StoredPipeHealth::state`] of a pipe whose workers have stopped for a pause. A report without a phase has no other sign of it.
 pub const PAUSED_STATE: &str = "paused";
 
 /// A record and its shard.

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use crate::failed::listing;
 use crate::memory::budget::Budget;
@@ -87,6 +87,8 @@ pub struct Worker {
     /// The pipes that are paused in that state. The pipes in a loop watch them.
     paused: watch::Sender<BTreeSet<String>>,
     liveness: Liveness,
+    /// The workers without a feature level that the log has named, as `GROUP/WORKER`.
+    unsupported: BTreeSet<String>,
     last_reconcile: Instant,
     /// Until this time, the worker reads the state every [`HANDOVER_INTERVAL`].
     fast_poll_until: Instant,
@@ -165,6 +167,7 @@ impl Worker {
             seen: Arc::default(),
             paused: watch::Sender::default(),
             liveness: Liveness::default(),
+            unsupported: BTreeSet::new(),
             last_reconcile: Instant::now(),
             fast_poll_until: Instant::now(),
             has_announced: false,
@@ -267,7 +270,7 @@ impl Worker {
                 .await?;
         }
 
-        let workers = self.liveness.workers(&self.group, &self.seen.levels);
+        let workers = self.liveness.workers(&self.group);
         while is_spread && Instant::now() < deadline {
             let state = self.state.shared().await?;
             if !self.held.keys().any(|name| state.is_shared(name, &workers)) {
@@ -317,9 +320,10 @@ impl Worker {
         let since = std::mem::replace(&mut self.last_reconcile, Instant::now());
         self.liveness
             .observe(&state.workers, self.last_reconcile - since);
+        self.log_unsupported_workers(&before);
 
         let names = pipes.keys().map(String::as_str).collect();
-        let workers = self.liveness.workers(&self.group, &state.levels);
+        let workers = self.liveness.workers(&self.group);
         self.quotas.share_between(workers.all.len());
         let changes = assign(&self.id, &names, &state.leases, &workers);
         self.update_running(&pipes, &before, &changes.keep, &workers);
@@ -413,7 +417,7 @@ impl Worker {
                 membership.changed.notify_one();
             }
 
-            pass_on(&state, name, workers, &report);
+            pass_on(&state, name, &report);
             let order = state.replays.get(name);
             if running.replay.borrow().as_ref() != order {
                 running.replay.send_replace(order.cloned());
@@ -462,7 +466,7 @@ impl Worker {
                 && state.has_owner(name, workers)
                 && layout.manifest == checksum(&pipe.pipe)
             {
-                self.start(pipe, state.leases[name].clone(), Some(share), workers);
+                self.start(pipe, state.leases[name].clone(), Some(share));
             }
         }
     }
@@ -556,9 +560,23 @@ impl Worker {
         }
     }
 
+    /// Names each running worker without a feature level once. The entry of a stopped one is the same as `before`.
+    fn log_unsupported_workers(&mut self, before: &SharedState) {
+        for (worker, heartbeat) in &self.seen.workers {
+            let is_running = before.workers.get(worker).is_some_and(|it| it != heartbeat);
+            let is_supported = self.seen.levels.contains(worker);
+            if is_running && !is_supported && self.unsupported.insert(worker.clone()) {
+                error!(
+                    worker,
+                    "a worker is too old to run beside this one: stop it, or upgrade through 0.6.0"
+                );
+            }
+        }
+    }
+
     /// The entries of health and shares that differ from the stored ones. An idle pipe writes nothing.
     fn changed_reports(&self, pipes: &Pipes) -> PipeEntries {
-        let workers = self.liveness.workers(&self.group, &self.seen.levels);
+        let workers = self.liveness.workers(&self.group);
         let mut entries = PipeEntries::new();
         for (name, shares) in &self.seen.shares {
             let ended = shares
@@ -668,7 +686,7 @@ impl Worker {
                 .map(|share| (&*share.worker, None));
             report.set_others(&others.collect::<Vec<_>>());
         }
-        self.start(configured, lease.clone(), layout.map(|_| 0), workers);
+        self.start(configured, lease.clone(), layout.map(|_| 0));
         let balancer = self
             .held
             .remove(name)
@@ -679,20 +697,14 @@ impl Worker {
     }
 
     /// Starts the task of a pipe. `share` is the index of this worker's share, if several workers have the pipe.
-    fn start(
-        &mut self,
-        configured: &Arc<ConfiguredPipe>,
-        lease: PipeLease,
-        share: Option<usize>,
-        workers: &Workers,
-    ) {
+    fn start(&mut self, configured: &Arc<ConfiguredPipe>, lease: PipeLease, share: Option<usize>) {
         let name = &configured.pipe.name;
         let state = &self.seen;
         let report = self.report(name);
         if share > Some(0) {
             report.joined();
         }
-        pass_on(state, name, workers, &report);
+        pass_on(state, name, &report);
 
         let stop = CancellationToken::new();
         let (replay, orders) = watch::channel(state.replays.get(name).cloned());
@@ -757,10 +769,9 @@ impl Worker {
 }
 
 /// Tells the tasks of a pipe what users and other workers have stored.
-fn pass_on(state: &SharedState, pipe: &str, workers: &Workers, report: &PipeReport) {
+fn pass_on(state: &SharedState, pipe: &str, report: &PipeReport) {
     report.skip(state.skipped.get(pipe));
     report.add_stored(&state.totals(pipe));
-    report.set_has_old_workers(workers.has_old_release);
     report
         .letters
         .raise(state.replay_ends.get(pipe).copied().unwrap_or(0));

@@ -73,8 +73,8 @@ pub enum Origin {
     Resumed,
     /// An earlier worker planned them, and the batch has fewer records now. Replacing a file would lose the missing records.
     ResumedInPart,
-    /// A worker of release 0.2 planned them. That release has other paths for some records.
-    ResumedFromOldPaths,
+    /// An earlier worker planned them, and its plan names no version of the paths. Some records then have other paths.
+    ResumedUnversioned,
 }
 
 impl<'a> Batch<'a> {

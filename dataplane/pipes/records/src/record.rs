@@ -28,8 +28,8 @@ pub struct UserRecord {
     pub part: u32,
     /// Counts the documents that a transformation made of this part, from 0.
     pub piece: u32,
-    /// How many earlier parts of the record were dropped by neither the filter nor a transformation. Release 0.2 used this
-    /// number in the IDs of documents.
+    /// How many earlier parts of the record were dropped by neither the filter nor a transformation. The short IDs of
+    /// documents in OpenSearch have this number.
     pub kept_before: u32,
     /// Whether no more user records of this record follow.
     pub is_last: bool,
@@ -45,7 +45,7 @@ pub struct UserRecord {
     /// The explicit hash key that a mirror gives to the copy.
     pub hash_key: Option<Text>,
     pub data: Blob,
-    /// Whether decoding has changed the data. Release 0.2 could not read such data as JSON.
+    /// Whether decoding has changed the data. An unversioned plan of files takes no folder from such data.
     pub is_decoded: bool,
     /// Whether the data is the result of a transformation, read back from a dead letter.
     pub is_transformed: bool,

@@ -20,7 +20,6 @@
 
 mod alertmanager;
 mod connection;
-mod earlier_releases;
 mod environment;
 mod files;
 mod function;
@@ -40,7 +39,6 @@ pub use connection::{
     Connections, Connector, SecretMask, SourceClient, is_rejected_position, s3_failure,
     source_problem,
 };
-pub use earlier_releases::is_former_lease;
 pub use environment::{Environment, http_client};
 pub use files::{IcebergTable, RedshiftTable, S3Files};
 pub use function::{

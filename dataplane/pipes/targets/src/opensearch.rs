@@ -3,8 +3,8 @@
 //! The ID of a document follows from its record or from its key, so sending a record again changes nothing.
 //! Source: <https://docs.opensearch.org/latest/api-reference/document-apis/bulk/>
 
-mod earlier_releases;
 mod response;
+mod short_ids;
 mod tombstones;
 mod versions;
 
@@ -29,8 +29,8 @@ use jiff::civil::DateTime;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::Instant;
 
-pub use self::earlier_releases::DOCUMENTS;
-use self::earlier_releases::FormerIds;
+pub use self::short_ids::DOCUMENTS;
+use self::short_ids::ShortIds;
 use self::tombstones::{LIFETIME_MIN, SHARD_TIMEOUT, Tombstones};
 pub use self::versions::VERSIONS;
 use self::versions::Versions;
@@ -59,8 +59,8 @@ pub struct OpenSearchTarget {
     versions: Versions,
     /// Set if the pipe can delete documents.
     tombstones: Option<Tombstones>,
-    /// Set for a pipe that release 0.2 has started. That release had neither `upsert` nor `indexDate`.
-    former_ids: Option<FormerIds>,
+    /// Set for a pipe with a zero-based lease. No document of a pipe with `upsert` or `indexDate` has a short ID.
+    short_ids: Option<ShortIds>,
 }
 
 /// `upsert` of the manifest, with the parsed paths of its key.
@@ -111,9 +111,9 @@ impl OpenSearchTarget {
             endpoint = endpoint.sibling(&format!("_bulk?{SHARD_TIMEOUT}"));
         }
 
-        let is_former = connector.is_former_pipe && upsert.is_none() && date.is_none();
+        let has_short_ids = connector.has_zero_based_lease && upsert.is_none() && date.is_none();
         Ok(Self {
-            former_ids: is_former.then(|| FormerIds::new(Arc::clone(&store), &endpoint)),
+            short_ids: has_short_ids.then(|| ShortIds::new(Arc::clone(&store), &endpoint)),
             versions: Versions::new(store, &pipe.name, states),
             tombstones: deletes.then(|| Tombstones::new(&endpoint)),
             endpoint,
@@ -264,7 +264,7 @@ impl Target for OpenSearchTarget {
             records_max: RECORDS_MAX,
             bytes_max: BYTES_MAX,
             timeout: BATCH_TIME_MAX,
-            counts_kept_parts: self.former_ids.is_some(),
+            counts_kept_parts: self.short_ids.is_some(),
             ..Capabilities::DEFAULT
         }
     }
@@ -296,17 +296,17 @@ impl Target for OpenSearchTarget {
             return self.send_upserts(batch, &operations).await;
         }
 
-        let mut former_ids = HashMap::new();
-        if let Some(former) = &self.former_ids {
+        let mut short_ids = HashMap::new();
+        if let Some(ids) = &self.short_ids {
             let documents: Vec<_> = operations
                 .iter()
                 .map(|operation| operation.document.as_deref())
                 .map(Option::unwrap_or_default)
                 .collect();
-            former_ids = former.of(batch, &documents).await?;
+            short_ids = ids.of(batch, &documents).await?;
         }
 
-        let body = body(batch, &operations, &former_ids, None);
+        let body = body(batch, &operations, &short_ids, None);
         outcome(&operations, self.bulk(body, operations.len(), None).await?)
     }
 
@@ -439,7 +439,7 @@ fn record_id(batch: &Batch<'_>, record: &UserRecord) -> String {
 fn body(
     batch: &Batch<'_>,
     operations: &[Operation],
-    former_ids: &HashMap<usize, String>,
+    short_ids: &HashMap<usize, String>,
     version: Option<u64>,
 ) -> Vec<u8> {
     let mut body = Vec::new();
@@ -453,7 +453,7 @@ fn body(
             (Some(_), Some(_)) => br#"{"index":{"_id":"#,
             (Some(_), None) => br#"{"delete":{"_id":"#,
         });
-        match operation.key.as_ref().or(former_ids.get(&offset)) {
+        match operation.key.as_ref().or(short_ids.get(&offset)) {
             Some(id) => write_string(id, &mut body),
             None => write_string(&record_id(batch, record), &mut body),
         }

@@ -272,7 +272,7 @@ impl PostgresTarget {
             Some(detail) => format!("{}: {detail}", reason.message()),
             None => reason.message().to_owned(),
         };
-        // A value for an identity column is a wrong configuration, but release 0.4 has promised a dead letter for it.
+        // A value for an identity column is a wrong configuration, but a pipe with `onFailure` dead-letters the record and continues.
         let is_dead_letter = *reason.code() == SqlState::GENERATED_ALWAYS && self.has_on_failure;
         let is_duplicate =
             [SqlState::UNIQUE_VIOLATION, SqlState::EXCLUSION_VIOLATION].contains(reason.code());

@@ -3,18 +3,16 @@
 //! **Invariant:** the first copies of the records of a key are in their order, also if the stream throttles a part of a call.
 
 mod call_size;
-mod earlier_releases;
 mod entries;
 mod remainders;
 
 use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anabranch_client::{
-    CallError, Credentials, Endpoint, KeyOrder, Kinesis, Route, stream_summary,
-};
+use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis, stream_summary};
 use anabranch_crds::pipe;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::check_record::checksum;
@@ -28,7 +26,6 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::call_size::{BYTES_MAX, CallSize};
-use self::earlier_releases::AssumedLeaderships;
 use self::entries::{Entry, entries};
 use self::remainders::Remainders;
 use crate::connection::{
@@ -48,8 +45,8 @@ const STALL_TIME_MAX: Duration = Duration::from_secs(15);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The limit of `PutRecords` that every server has.
 const RECORDS_MAX: usize = 500;
-/// The default region of release 0.2.
-const FORMER_REGION: &str = "us-east-1";
+/// A stored manifest without a region may mean this one, and not that of its pipe.
+const FALLBACK_REGION: &str = "us-east-1";
 
 #[derive(Debug)]
 pub struct StreamTarget {
@@ -58,7 +55,6 @@ pub struct StreamTarget {
     /// Whether the last response promised [`KeyOrder::Kept`].
     keeps_key_order: AtomicBool,
     call_size: CallSize,
-    assumed_leaderships: AssumedLeaderships,
     remainders: Remainders,
     /// Only for a mirror.
     states: Option<Arc<dyn ShardStates>>,
@@ -102,7 +98,6 @@ impl StreamTarget {
             stream: stream.to_owned(),
             keeps_key_order: AtomicBool::new(false),
             call_size: CallSize::new(),
-            assumed_leaderships: AssumedLeaderships::new(),
             remainders: Remainders::default(),
             states: None,
         }
@@ -173,15 +168,15 @@ impl StreamTarget {
         self.keeps_key_order
             .store(order == KeyOrder::Kept, Ordering::Relaxed);
         if let Some(states) = &self.states {
-            let during = sent_at..Instant::now();
             let sent = call.iter().zip(&input.records).zip(&output.records);
             let copies = sent.filter_map(|((index, request), result)| {
                 let original = &batch.records[entries[*index].offset];
                 let number: SequenceNumber = result.sequence_number.as_ref()?.parse().ok()?;
-                let assumed = || self.assumed_leaderships.of(&during, number.time_secs());
+                // A copy without a leadership proves nothing about other copies, so it gets one of its own.
+                let unique = || RandomState::new().hash_one(index).cast_signed();
                 Some(AcknowledgedCopy {
                     number,
-                    leadership: result.leadership.unwrap_or_else(assumed),
+                    leadership: result.leadership.unwrap_or_else(unique),
                     checksum: checksum(request.partition_key.as_deref(), request.data.as_ref()),
                     source_arrival: original.approximate_arrival_timestamp,
                 })
@@ -374,7 +369,7 @@ impl OtherServer {
             .as_deref()
             .or_else(|| region_in_host(endpoint.host()));
         let secret = stream.credentials.as_deref();
-        let sts_regions = vec![region.unwrap_or(FORMER_REGION).to_owned()];
+        let sts_regions = vec![region.unwrap_or(FALLBACK_REGION).to_owned()];
         let credentials = connector.kinesis_keys(&endpoint, secret, sts_regions)?;
         Ok(Self {
             region: region.map(str::to_owned),
@@ -385,7 +380,7 @@ impl OtherServer {
         })
     }
 
-    /// Puts records. If the manifest names no region, the first call tries that of the pipe, and then [`FORMER_REGION`].
+    /// Puts records. If the manifest names no region, the first call tries that of the pipe, and then [`FALLBACK_REGION`].
     async fn put(
         &self,
         input: &PutRecordsInput,
@@ -399,8 +394,8 @@ impl OtherServer {
 
         let region = self.region.as_deref().unwrap_or(pipe_region);
         let result = self.put_in(region, &credentials, input).await;
-        if self.may_be_in_former_region(region, result.as_ref().err()) {
-            return Ok(self.put_in(FORMER_REGION, &credentials, input).await);
+        if self.may_be_in_fallback_region(region, result.as_ref().err()) {
+            return Ok(self.put_in(FALLBACK_REGION, &credentials, input).await);
         }
         Ok(result)
     }
@@ -415,25 +410,24 @@ impl OtherServer {
         let region = self.region.as_deref().unwrap_or(pipe_region);
         let client = self.client_in(region, &credentials);
         let result = stream_summary(&client, stream).await.map(drop);
-        if self.may_be_in_former_region(region, result.as_ref().err()) {
-            let client = self.client_in(FORMER_REGION, &credentials);
+        if self.may_be_in_fallback_region(region, result.as_ref().err()) {
+            let client = self.client_in(FALLBACK_REGION, &credentials);
             return Ok(stream_summary(&client, stream).await.map(drop));
         }
         Ok(result)
     }
 
-    fn may_be_in_former_region(&self, tried_region: &str, error: Option<&CallError>) -> bool {
+    fn may_be_in_fallback_region(&self, tried_region: &str, error: Option<&CallError>) -> bool {
         let may_be_elsewhere = matches!(
             error.and_then(CallError::kind),
             Some(ErrorKind::InvalidSignatureException | ErrorKind::ResourceNotFoundException)
         );
-        may_be_elsewhere && self.region.is_none() && tried_region != FORMER_REGION
+        may_be_elsewhere && self.region.is_none() && tried_region != FALLBACK_REGION
     }
 
     fn client_in(&self, region: &str, credentials: &Credentials) -> Kinesis {
         let tls = Some(Arc::clone(&self.tls));
         Kinesis::with_tls(self.endpoint.clone(), tls, region, credentials.clone())
-            .with_route(Route::DirectFirst)
     }
 
     async fn put_in(

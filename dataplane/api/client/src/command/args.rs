@@ -98,12 +98,7 @@ impl ClientArgs {
         } else {
             Protocol::Http1
         };
-        // A proxy would take a loopback address for one of its own machine.
-        let route = if endpoint.is_loopback() {
-            Route::Direct
-        } else {
-            Route::DirectFirst
-        };
+        let route = Route::of_command(&endpoint);
         Ok(Kinesis::new(
             Connections::new(endpoint, tls, protocol, route),
             signer,

@@ -1,7 +1,7 @@
 //! Decides when the reader of a shard pauses, and when it stops. Pure.
 //!
-//! A `MillisBehindLatest` of 0 says that a reader has caught up. Some servers never say so, such as release 0.4 while records
-//! keep arriving. So the arrival times count too, and so do empty responses whose lag does not fall.
+//! A `MillisBehindLatest` of 0 says that a reader has caught up. Some servers never say so while records keep arriving.
+//! So the arrival times count too, and so do empty responses whose lag does not fall.
 //!
 //! All times are those of the server, in milliseconds since 1970.
 

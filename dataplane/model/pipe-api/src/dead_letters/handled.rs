@@ -81,7 +81,7 @@ pub struct Handled {
     /// The exceptions before that time: dead letters that a replay could not read, and that nobody has discarded.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub skipped: BTreeSet<String>,
-    /// When the pipe first ran. 0 if release 0.3 ran it.
+    /// When the pipe first ran. 0 if that was not stored.
     #[serde(default)]
     pub created: i64,
 }

@@ -19,8 +19,7 @@ pub struct ReplayOrder {
     pub attempt: u32,
     /// Whether a dead letter may replace a newer row or document with its key.
     pub overwrites: bool,
-    /// `None` replays the handled dead letters too. Release 0.3 begins no order with this member, because it first checks that the
-    /// stored order equals the one that it has decoded.
+    /// `None` replays the handled dead letters too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub letters: Option<Selection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -15,10 +15,10 @@ pub struct PositionReport<Time> {
     pub time: Time,
     /// `None` unless a mirror copies the caller's target into this stream.
     pub way_back: Option<WayBack<Time>>,
-    /// A recent time after which such a mirror would have to be created. `None` if one may exist, and from release 0.5.
+    /// A recent time after which such a mirror would have to be created. `None` if one may exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub without_way_back_at: Option<Time>,
-    /// No record of the stream is newer. `None` if that is unknown, and from release 0.5.
+    /// No record of the stream is newer. `None` if that is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_arrival: Option<Time>,
     pub consumers: Vec<ConsumerPosition<Time>>,
@@ -71,7 +71,7 @@ pub struct ConsumerPosition<Time = LocalTime> {
     /// The time of the report that had `processed_until`, if the later ones have lacked it. Only the mirror sets this member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub measured_at: Option<Time>,
-    /// The consumer may have skipped the records before this time, because it did not exist yet. `None` from release 0.5.
+    /// The consumer may have skipped the records before this time, because it did not exist yet. `None` if that is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub began: Option<Time>,
     #[serde(default = "Work::unknown", skip_serializing_if = "Work::is_unknown")]
@@ -83,7 +83,7 @@ pub struct ConsumerPosition<Time = LocalTime> {
 /// What a consumer has done at its site since it was created or last moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Work<Time> {
-    /// From release 0.5, or the measurement has failed. The consumer is taken to have worked.
+    /// The measurement has failed, or the report has none. The consumer is taken to have worked.
     Unknown,
     None,
     /// The consumer has got records, and none that arrived after this time, to the second.

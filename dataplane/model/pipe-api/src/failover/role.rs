@@ -35,10 +35,10 @@ pub struct Role<Time = LocalTime> {
     pub failover: u64,
     /// The origin ID of the stream from which this site has taken the consumer. `None` if this site stands by.
     pub taken_from: Option<i64>,
-    /// When this site last made sure that the consumer lacks no record before its position. Release 0.5 stores no such time.
+    /// When this site last made sure that the consumer lacks no record before its position. A stored role may lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placed_at: Option<Time>,
-    /// When this site learnt that it stands by. Release 0.5 stores no such time.
+    /// When this site learnt that it stands by. A stored role may lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby_since: Option<Time>,
 }
@@ -127,9 +127,9 @@ mod tests {
         let read = |stored| json!(Role::stored(&[(key.clone(), stored)].into(), &key));
         let standby = json!({ "Failover": 2, "TakenFrom": null, "PlacedAt": 1, "StandbySince": 3 });
         assert_eq!(read(standby.clone()), standby);
-        let of_release_0_5 = json!({ "Failover": 2, "TakenFrom": 7 });
+        let without_times = json!({ "Failover": 2, "TakenFrom": 7 });
         let active = json!({ "Failover": 2, "TakenFrom": 7, "PlacedAt": 2 });
-        assert_eq!(read(of_release_0_5), active);
+        assert_eq!(read(without_times), active);
     }
 
     #[test]

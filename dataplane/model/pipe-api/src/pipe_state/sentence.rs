@@ -1,7 +1,7 @@
 //! Separates the error in the state of a pipe from the words before it, because an error can quote a record.
 //!
 //! A state is `SUMMARY` or `SUMMARY: ERROR`, and workers store the summary beside it. The error gets no stored member of its own: a
-//! gateway of an earlier release would neither encrypt nor withhold a member that it does not know.
+//! gateway neither encrypts nor withholds a member that it does not know.
 
 /// Replaces the error of a target.
 const HIDDEN_ERROR: &str = "(`anabranch status` shows the error to those who may read the records)";
@@ -14,7 +14,7 @@ pub struct StateSentence<'a> {
 }
 
 impl<'a> StateSentence<'a> {
-    /// Workers before release 0.5 store no `summary`. In their states, the error follows `since TIME: `.
+    /// In a state that was stored without a `summary`, the error follows `since TIME: `.
     pub fn new(state: &'a str, summary: Option<&'a str>) -> Self {
         let summary = summary.unwrap_or_else(|| match state.find(" since ") {
             Some(since) => &state[..since + state[since..].find(": ").unwrap_or(0)],
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_of_an_earlier_release_is_split_after_its_time() {
+    fn a_state_without_a_summary_is_split_after_its_time() {
         let summary = "worker a: waiting for the target since 2026-01-01T10:00:00Z";
         let state = format!("{summary}: 503: down since 9: private");
         let sentence = StateSentence::new(&state, None);

@@ -2,7 +2,7 @@
 
 mod delivery;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -28,7 +28,7 @@ use crate::flow::retry::{Part, Policy, Step};
 use crate::pipe::run::{Run, record_id, within};
 use crate::pipe::tasks::Stop;
 use crate::progress::stored::Plan;
-use crate::status::report::{Cause, Place};
+use crate::status::report::Place;
 
 /// The records of one call of a transformation, as in Amazon Data Firehose.
 const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
@@ -39,8 +39,6 @@ const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
 
 /// How often a worker tries to store its plan while another one writes files.
 const PLAN_RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How often a lane checks whether the workers of an earlier release have stopped.
-const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long after a confirmation of its lease a worker may begin commits. The checkpoints of a target do not stop a worker whose
 /// pipe was moved or recreated, because such a pipe has new checkpoints.
 const LEASE_AGE_MAX: Duration = Duration::from_millis(50);
@@ -253,27 +251,11 @@ impl Lane {
         steps
     }
 
-    /// Lets a batch end at a whole record if it can. If not, waits until all workers can continue inside one.
-    async fn end_at_record(&self, records: &mut [UserRecord]) -> Result<(), Stop> {
-        let run = &self.run;
-        if !run.stores_ends() || !matches!(self.output, Output::Target) {
-            return Ok(());
+    /// Lets a batch end at a whole record if it can.
+    fn end_at_record(&self, records: &mut [UserRecord]) {
+        if self.run.stores_ends() && matches!(self.output, Output::Target) {
+            self.run.journal.ledger().mark_last(records);
         }
-        run.journal.ledger().mark_last(records);
-        while run.report.has_old_workers() {
-            let ends: BTreeMap<_, _> = records
-                .iter()
-                .map(|record| (&record.shard, record.is_last))
-                .collect();
-            if ends.values().all(|is_last| *is_last) {
-                break;
-            }
-            let problem = "a part of a record can be delivered only when all workers are upgraded";
-            run.report
-                .trouble(self.place, Cause::Configuration, problem);
-            run.tasks.unless_stopped(sleep(UPGRADE_INTERVAL)).await?;
-        }
-        Ok(())
     }
 
     fn writes_files(&self) -> bool {
@@ -427,7 +409,7 @@ impl Lane {
                 let plan = Plan {
                     name: name.clone(),
                     ends,
-                    paths: (*origin != Origin::ResumedFromOldPaths).then_some(Plan::PATHS),
+                    paths: (*origin != Origin::ResumedUnversioned).then_some(Plan::PATHS),
                     records: matches!(origin, Origin::New | Origin::Resumed)
                         .then_some(records.len()),
                     layouts: layouts.clone(),

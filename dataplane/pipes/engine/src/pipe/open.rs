@@ -4,12 +4,12 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use anabranch_crds::desired_pipe::Target as Spec;
-use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries};
+use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries, is_zero_based_lease};
 use anabranch_pipes_records::{DeliveryError, Target, Transform};
 use anabranch_pipes_targets::{
     AlertmanagerTarget, Environment, FunctionTarget, HttpTarget, IcebergTable, OpenSearchTarget,
     PipeStore, PostgresTarget, RedshiftTable, S3Files, ShardStates, SnsTarget, StreamTarget,
-    TransformTarget, WebhookTarget, WindowTarget, is_former_lease,
+    TransformTarget, WebhookTarget, WindowTarget,
 };
 use anabranch_wire::ErrorKind;
 use async_trait::async_trait;
@@ -27,7 +27,7 @@ pub(crate) async fn open_target(
     let state = PipeState::new(Arc::clone(&environment.kinesis));
     let mut connector = configured.connector(environment);
     if let Spec::Postgres(_) | Spec::Redshift(_) | Spec::OpenSearch(_) = pipe.target {
-        connector.is_former_pipe = is_former(&state, &pipe.name).await?;
+        connector.has_zero_based_lease = has_zero_based_lease(&state, &pipe.name).await?;
     }
 
     Ok(match &pipe.target {
@@ -77,11 +77,10 @@ pub(crate) fn open_transform(
     Some(Arc::new(TransformTarget::new(function)))
 }
 
-/// Whether release 0.2 has started the pipe.
-async fn is_former(state: &PipeState, pipe: &str) -> Result<bool, DeliveryError> {
+async fn has_zero_based_lease(state: &PipeState, pipe: &str) -> Result<bool, DeliveryError> {
     match state.entry(&format!("{LEASES}{pipe}")).await {
-        Ok(lease) => Ok(lease.as_ref().is_some_and(is_former_lease)),
-        // `anabranch pipe try` may not read the state. The former rules check more.
+        Ok(lease) => Ok(lease.as_ref().is_some_and(is_zero_based_lease)),
+        // `anabranch pipe try` may not read the state. The rules for such a lease check more.
         Err(error) if error.is(ErrorKind::AccessDeniedException) => Ok(true),
         Err(error) => Err(state_failure(&error)),
     }

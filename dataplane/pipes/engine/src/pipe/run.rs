@@ -65,7 +65,7 @@ impl Run {
         self.capabilities.confirmation == Confirmation::Files
     }
 
-    /// Whether the end of a batch is a checkpoint that release 0.2 reads too. It understands none inside a record.
+    /// Whether the end of a batch is stored, in a plan of files or as a checkpoint in the target.
     pub(crate) fn stores_ends(&self) -> bool {
         let confirmation = self.capabilities.confirmation;
         matches!(confirmation, Confirmation::Files | Confirmation::Checkpoint)

@@ -328,7 +328,7 @@ impl Shards {
                 continue;
             }
 
-            // Release 0.2 could start a merged shard before a parent. Its files need the same records again.
+            // A plan without `paths` can have a merged shard before its parent. Its files need the same records again.
             let is_planned =
                 plan.is_some_and(|plan| plan.paths.is_none() && plan.ends.contains_key(id));
             if !is_planned && !self.order.is_ready(listing, &known) {

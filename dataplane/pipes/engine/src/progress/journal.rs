@@ -271,8 +271,7 @@ impl Journal {
         self.owner.share.is_some()
     }
 
-    /// Stores a plan, and all changes before it. Returns false while another worker has one: a pipe has at most one plan, as in
-    /// release 0.2.
+    /// Stores a plan, and all changes before it. Returns false while another worker has one: a pipe has at most one plan.
     pub(crate) async fn store_plan(&self, plan: &Plan) -> Result<bool, Stop> {
         if self.is_shared() && !self.ledger().has_plan() {
             self.flush().await?;

@@ -711,7 +711,7 @@ mod tests {
             ("50", ("", 1), ""),
             // Another database.
             ("50", ("", 2), "70"),
-            // The position of an earlier release.
+            // A position without `confirmed`.
             ("", ("40", 1), "70"),
         ] {
             let stored = StoredPosition {

@@ -41,7 +41,7 @@ pub(crate) const WITNESSES: &str = "witnesses/";
 
 /// `layout/PIPE`: a [`Layout`].
 const LAYOUTS: &str = "layout/";
-/// `level/GROUP/WORKER`: the feature level of a worker. Release 0.2 has none.
+/// `level/GROUP/WORKER`: the feature level of a worker. Each supported release stores it with the heartbeat, and reads it.
 const LEVELS: &str = "level/";
 /// The feature level of this release, which has layouts, and checkpoints inside records.
 const LEVEL: u32 = 1;
@@ -309,7 +309,7 @@ impl PipeState {
         }
 
         if before.is_none() {
-            // Earlier releases leave the counts, the discarded records and the witnesses of a pipe that they remove.
+            // The state may still have the counts, the discarded records and the witnesses of a removed pipe with this name.
             entries.extend(self.without(pipe, &[TOTALS, DISCARDED]).await?);
             entries.insert(key(WITNESSES), Value::Null);
             entries.extend(Handled::of_new_pipe(now).entries(pipe));

@@ -133,7 +133,7 @@ pub(crate) struct Plan {
     /// The last record of each shard.
     #[serde(alias = "endsInside")]
     pub ends: BTreeMap<String, Checkpoint>,
-    /// How the paths follow from the records. `None` in the plans of release 0.2.
+    /// How the paths follow from the records. `None` in an unversioned plan: see [`Origin::ResumedUnversioned`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paths: Option<u32>,
     /// How many user records the files have. `None` if that is not known.
@@ -144,8 +144,7 @@ pub(crate) struct Plan {
     pub layouts: Vec<Value>,
 }
 
-/// An end inside a record is stored as `endsInside`. Release 0.2 would take it for the end of the whole record, and lose the rest.
-/// That release ignores a plan without `ends`, and writes its records again.
+/// A plan with an end inside a record has the member `endsInside` in place of `ends`.
 impl Serialize for Plan {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut stored =
@@ -175,7 +174,7 @@ impl Plan {
         let origin = match self.paths {
             Some(_) if self.records.is_some_and(|planned| planned <= records) => Origin::Resumed,
             Some(_) => Origin::ResumedInPart,
-            None => Origin::ResumedFromOldPaths,
+            None => Origin::ResumedUnversioned,
         };
         PlannedFiles {
             name: self.name.clone(),
@@ -195,7 +194,7 @@ pub(crate) struct ShareReport {
     pub stream: String,
     pub phase: PipePhase,
     pub state: String,
-    /// This member and the next are those of `PipeHealth`. Releases before 0.5 store neither.
+    /// This member and the next are those of `PipeHealth`. A stored report may lack both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -230,7 +229,7 @@ pub(crate) struct ShareTotals {
     /// The number of dead letters, and the time of the last one in milliseconds since 1970.
     pub letters: u64,
     pub last_letter: i64,
-    /// The discarded records that were put into ranges. Release 0.5 has discarded the others.
+    /// The discarded records that were put into ranges. The others were discarded without one.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub remembered: u64,
     /// The ranges of discarded records that were added, and those that were removed.
@@ -267,8 +266,7 @@ impl ShareTotals {
     }
 }
 
-/// The object that a pipe's entries belong to. It is not in the lease, because release 0.2 cannot take a lease with more
-/// members.
+/// The object that a pipe's entries belong to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub uid: String,
@@ -278,7 +276,7 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// False if an earlier release has taken the lease since, maybe for another object. A move raises both numbers.
+    /// False if the lease was taken since without a new identity, maybe for another object. A move raises both numbers.
     pub(crate) fn belongs_to(&self, lease: &PipeLease) -> bool {
         lease.epoch.wrapping_sub(self.epoch) == lease.generation.wrapping_sub(self.generation)
     }
@@ -459,7 +457,7 @@ mod tests {
         };
         let position = builder.position("shardId-000000000001", "4959");
         assert_eq!(json!(position), parsed(POSITION));
-        // As the server and earlier releases read it.
+        // As the server reads it.
         assert_eq!(decode("entry", &parsed(POSITION_WITH_MARKS)), Ok(position));
     }
 

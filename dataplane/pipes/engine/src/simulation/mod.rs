@@ -59,7 +59,7 @@ struct Scenario {
     /// Whether the target says which records it rejects.
     names_records: bool,
     fails_over: bool,
-    /// Whether some workers have another group, or report no feature level.
+    /// Whether some workers have another group.
     is_mixed: bool,
     /// Whether the stream is elsewhere. Its sequence numbers then have gaps, and it sends empty responses before records.
     is_mirror: bool,
@@ -149,7 +149,7 @@ impl Scenario {
 
 struct Process {
     id: String,
-    /// Whether it has the usual group and a feature level.
+    /// Whether it has the usual group.
     is_usual: bool,
     stop: CancellationToken,
     task: JoinHandle<()>,
@@ -184,21 +184,15 @@ impl Simulation {
         } else {
             "g"
         };
-        self.start_worker_with(group, is_mixed && chance(300), self.pipes.subscribe());
+        self.start_worker_with(group, self.pipes.subscribe());
     }
 
-    fn start_worker_with(
-        &mut self,
-        group: &str,
-        is_old: bool,
-        pipes: watch::Receiver<Vec<Arc<ConfiguredPipe>>>,
-    ) {
+    fn start_worker_with(&mut self, group: &str, pipes: watch::Receiver<Vec<Arc<ConfiguredPipe>>>) {
         self.started += 1;
         let id = format!("w{}", self.started);
         let link = Arc::new(Link {
             world: Arc::clone(&self.world),
             worker: id.clone(),
-            is_old,
         });
         let state = PipeState {
             store: link.clone(),
@@ -210,7 +204,7 @@ impl Simulation {
         self.reports.push(worker.reports());
         let stop = CancellationToken::new();
         let task = tokio::spawn(worker.run(stop.clone()));
-        let is_usual = group == "g" && !is_old;
+        let is_usual = group == "g";
         self.workers.push(Process {
             id,
             is_usual,

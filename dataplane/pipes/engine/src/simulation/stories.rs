@@ -1,4 +1,4 @@
-//! What the workers of a pipe do without faults, when users and upgrades change things.
+//! What the workers of a pipe do without faults, when users change things.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -167,7 +167,7 @@ fn a_worker_with_another_manifest_gets_no_shards() {
         let mut simulation = simulation(Kind::Database);
         let (_sender, other) = watch::channel(simulation.changed(|it| it.pipe.filter.clear()));
         simulation.start_worker();
-        simulation.start_worker_with("g", false, other);
+        simulation.start_worker_with("g", other);
         let mut states = Vec::new();
         for _ in 0..60 {
             simulation.put_for(1).await;
@@ -186,36 +186,9 @@ fn a_worker_with_another_manifest_gets_no_shards() {
 }
 
 #[test]
-fn beside_an_old_worker_a_pipe_is_not_spread_and_stores_no_checkpoint_inside_a_record() {
-    in_paused_time(1, async {
-        let mut simulation = simulation(Kind::Database);
-        // The members before a rejected one do not wait for its second attempt.
-        let pipes = simulation.changed(|it| it.pipe.retry.attempts_max = Some(1));
-        simulation.pipes.send_replace(pipes);
-        simulation.start_worker();
-        simulation.start_worker_with("g", true, simulation.pipes.subscribe());
-        sleep(Duration::from_secs(10)).await;
-        for key in 0..1_000 {
-            simulation.put_record(key % KEYS, None);
-        }
-        sleep(Duration::from_mins(1)).await;
-        let is_inside = |simulation: &Simulation| {
-            let writes = &simulation.world.facts().received.writes;
-            (writes.iter()).any(|it| it.end.as_ref().is_some_and(|end| end.within.is_some()))
-        };
-        let state = simulation.entry("health/p")["state"].to_string();
-        assert!(state.contains("when all workers are upgraded"), "{state}");
-        assert!(!is_inside(&simulation) && simulation.entry("layout/p") == Value::Null);
-        simulation.workers.remove(1).stop.cancel();
-        simulation.expect(Simulation::check_records).await;
-        assert!(is_inside(&simulation));
-    });
-}
-
-#[test]
 fn only_a_pipe_that_is_created_again_starts_again() {
     // After a restore, all UIDs have another scope.
-    for (uid, is_taken_by_old_release, copies) in [
+    for (uid, is_taken_without_identity, copies) in [
         ("a/1", false, 1),
         ("a/2", false, 2),
         ("b/2", false, 1),
@@ -231,7 +204,7 @@ fn only_a_pipe_that_is_created_again_starts_again() {
                 simulation.put_for(is_first.into()).await;
                 sleep(Duration::from_secs(20)).await;
                 simulation.stop_workers().await;
-                if is_taken_by_old_release {
+                if is_taken_without_identity {
                     let state = &mut simulation.world.facts().state;
                     state.get_mut("lease/p").expect("a lease")["epoch"] = json!(9);
                 }
@@ -302,7 +275,7 @@ fn a_worker_writes_its_end_only_if_it_has_had_a_pipe() {
         let untouched = format!("{WORKERS}g/w1");
         (simulation.world.facts().state).insert(untouched.clone(), json!(1));
         let no_pipes = watch::Sender::new(Vec::new());
-        simulation.start_worker_with("g", false, no_pipes.subscribe());
+        simulation.start_worker_with("g", no_pipes.subscribe());
         sleep(Duration::from_mins(1)).await;
         simulation.stop_workers().await;
         assert_eq!(simulation.entry(&untouched), json!(1));
@@ -330,7 +303,6 @@ fn no_worker_of_a_pipe_writes_after_its_lease_has_changed() {
             let store = Arc::new(Link {
                 world: Arc::clone(&world),
                 worker: "w".to_owned(),
-                is_old: false,
             });
             let owner = Owner {
                 state: PipeState { store },

@@ -299,8 +299,6 @@ fn index_of(number: SequenceNumber) -> usize {
 pub(super) struct Link {
     pub(super) world: Arc<World>,
     pub(super) worker: String,
-    /// Whether it reports no feature level.
-    pub(super) is_old: bool,
 }
 
 impl Link {
@@ -413,9 +411,8 @@ impl StateStore for Link {
     async fn write(
         &self,
         conditions: PipeEntries,
-        mut entries: PipeEntries,
+        entries: PipeEntries,
     ) -> Result<bool, CallError> {
-        entries.retain(|key, it| !self.is_old || !key.starts_with("level/") || it.is_null());
         let has = |prefix| entries.keys().any(|key| key.starts_with(prefix));
         let is_member =
             has("position/") && conditions.keys().any(|it| it.starts_with("revision/p/"));

@@ -68,7 +68,6 @@ struct Facts {
     role: PipeRole,
     /// The other workers of the pipe, each with its last report.
     others: Vec<(String, Option<ShareReport>)>,
-    has_old_workers: bool,
     /// The load of the pipe, except for `fill_percent`, which `fill` measures.
     load: Load,
     fill: Fill,
@@ -327,15 +326,6 @@ impl PipeReport {
             let earliest = read_before.and_then(|time| time.checked_sub(TOTALS_DELAY));
             facts.delivered_at = facts.delivered_at.max(earliest);
         }
-    }
-
-    pub(crate) fn set_has_old_workers(&self, has_old_workers: bool) {
-        self.facts.lock().has_old_workers = has_old_workers;
-    }
-
-    /// Whether a worker that cannot continue inside a record may get the pipe.
-    pub(crate) fn has_old_workers(&self) -> bool {
-        self.facts.lock().has_old_workers
     }
 
     /// Takes the number of open shards of each worker.
@@ -693,7 +683,6 @@ impl Trouble {
                 (PipePhase::NotRunning, WAITING_FOR_SOURCE.to_owned())
             }
         };
-        // Gateways before release 0.5 withhold only what follows `since TIME: `, so the summary keeps this form.
         let summary = format!("{what} since {}", rfc3339_seconds(self.since));
         PipeHealth {
             state: format!("{summary}: {}", self.error),

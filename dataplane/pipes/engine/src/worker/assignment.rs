@@ -54,8 +54,6 @@ pub(crate) struct Workers {
     pub foreign: BTreeSet<String>,
     /// The workers of `all` that have missed a heartbeat.
     pub late: BTreeSet<String>,
-    /// Whether a worker of the group reports no feature level, as those of release 0.2 do.
-    pub has_old_release: bool,
 }
 
 impl Liveness {
@@ -111,8 +109,8 @@ impl Liveness {
         }
     }
 
-    /// The workers that run, as a worker of `group` sees them. `levels` has the keys of the workers that report a feature level.
-    pub(crate) fn workers(&self, group: &str, levels: &BTreeSet<String>) -> Workers {
+    /// The workers that run, as a worker of `group` sees them.
+    pub(crate) fn workers(&self, group: &str) -> Workers {
         let mut workers = Workers::default();
         for (key, seen) in self
             .seen
@@ -130,7 +128,6 @@ impl Liveness {
                 workers.foreign.insert(id.to_owned());
                 continue;
             }
-            workers.has_old_release |= !levels.contains(key);
             if !seen.needs_probation || seen.age >= PROBATION {
                 workers.group.insert(id.to_owned());
             }
@@ -331,10 +328,7 @@ mod tests {
                 heartbeats.extend(["me", worker].map(|it| (format!("g/{it}"), Value::from(time))));
                 liveness.observe(&heartbeats, HEARTBEAT_INTERVAL);
             }
-            liveness
-                .workers("g", &BTreeSet::new())
-                .group
-                .contains(worker)
+            liveness.workers("g").group.contains(worker)
         };
         assert!(run("first", 2) && run("me", 4) && run("second", 2) && run("me", 4));
         assert!(!run("third", 20));
@@ -351,7 +345,7 @@ mod tests {
                 ("p,q/new".to_owned(), heartbeat.into()),
             ];
             liveness.observe(&heartbeats.into(), Duration::from_secs(seconds));
-            let workers = liveness.workers("p,q", &BTreeSet::new());
+            let workers = liveness.workers("p,q");
             let changes = assign("new", &["p"].into(), &leases, &workers);
             (changes.take.len(), liveness.forgotten().count())
         };

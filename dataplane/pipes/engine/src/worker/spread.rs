@@ -200,13 +200,7 @@ impl Balancer {
         let others = ranked(pipe, &workers.group)
             .into_iter()
             .filter(|worker| *worker != me && !self.excluded.contains_key(*worker));
-        // A worker of an earlier release takes a lease without waiting for the others.
-        let count = if workers.has_old_release {
-            0
-        } else {
-            self.others_max
-        };
-        let all = std::iter::once(me).chain(others.take(count));
+        let all = std::iter::once(me).chain(others.take(self.others_max));
         all.map(str::to_owned).collect()
     }
 
@@ -372,15 +366,9 @@ mod tests {
     fn a_pipe_restarts_at_once_only_for_shards_that_nobody_runs() {
         let two = group(&["a", "b"]);
         let three = group(&["a", "b", "c"]);
-        let mixed = Workers {
-            has_old_release: true,
-            ..group(&["a", "b", "c"])
-        };
         assert_eq!(restart(&three, &[], &[1]), None);
         assert_eq!(restart(&three, &[("b", true)], &[]), None);
         assert_eq!(restart(&three, &[], &[8]), Some((5, 3)));
-        assert_eq!(restart(&mixed, &[], &[8]), None);
-        assert_eq!(restart(&mixed, &[("b", true)], &[4, 4]), Some((5, 1)));
         assert_eq!(restart(&two, &[("b", true)], &[4, 3]), None);
         assert_eq!(restart(&two, &[("b", true)], &[4, 2]), Some((5, 2)));
         assert_eq!(restart(&two, &[("c", true)], &[4, 4]), Some((0, 2)));

@@ -37,7 +37,7 @@ pub struct Decoder {
     decoding: Decoding,
     /// The path of the list for [`Decoding::JsonList`]. It is empty if the document is the list.
     list: String,
-    /// Whether zlib and zstd stay compressed, as they did in release 0.3. The receiver of a webhook may rely on that.
+    /// Whether zlib and zstd stay compressed. The receiver of a webhook may rely on that.
     only_gzip: bool,
 }
 
@@ -126,7 +126,7 @@ impl Decoder {
             Err(ExpandError::Damaged(cause)) if format == Compression::Gzip => {
                 Err(RecordError::Gzip(cause.to_string()))
             }
-            // Data that only begins like zlib or zstd passes as it is, as in release 0.3.
+            // Data that only begins like zlib or zstd passes as it is.
             Err(ExpandError::Damaged(_)) => Ok(data),
         }
     }

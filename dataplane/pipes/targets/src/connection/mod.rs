@@ -82,8 +82,8 @@ impl Connections {
 pub struct Connector<'a> {
     secrets: &'a Secrets,
     connections: &'a Connections,
-    /// Whether release 0.2 has started the pipe. The engine sets it only for the targets that depend on it.
-    pub is_former_pipe: bool,
+    /// See [`anabranch_pipe_api::pipe_state::is_zero_based_lease`]. The engine sets it only for the targets that depend on it.
+    pub has_zero_based_lease: bool,
 }
 
 impl<'a> Connector<'a> {
@@ -91,7 +91,7 @@ impl<'a> Connector<'a> {
         Self {
             secrets,
             connections,
-            is_former_pipe: false,
+            has_zero_based_lease: false,
         }
     }
 

@@ -44,7 +44,7 @@ const SIZE_CHECKS: [&str; 10] = [
 pub(crate) struct PostgresPool {
     url: PostgresUrl,
     tls: TlsMaterial,
-    /// Whether `prefer` continues in plain text after a failed handshake, as in release 0.2.
+    /// Whether `prefer` continues in plain text after a failed handshake.
     ignores_failed_handshake: bool,
     /// One permit for each connection that may be in use. A connection is opened only if none is idle.
     permits: Semaphore,
@@ -85,16 +85,16 @@ impl Connector<'_> {
             url.ssl_mode = SslMode::VerifyFull;
         }
         let tls = self.tls_material(tls)?;
-        // In release 0.2, `require` checked the chain and the name. It had no other way to ask for that.
+        // For a pipe with a zero-based lease, `require` checks the chain and the name. Its stored URL relies on that.
         let has_ca = tls.ca.is_some() || url.names_ca();
-        if self.is_former_pipe && url.ssl_mode == SslMode::Require && !has_ca {
+        if self.has_zero_based_lease && url.ssl_mode == SslMode::Require && !has_ca {
             url.ssl_mode = SslMode::VerifyFull;
         }
         url.tls(&tls)?;
 
         Ok(PostgresPool {
             permits: Semaphore::new(url.connections_max),
-            ignores_failed_handshake: self.is_former_pipe
+            ignores_failed_handshake: self.has_zero_based_lease
                 && url.ssl_mode == SslMode::Prefer
                 && !has_ca,
             url,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_aws::{Role, StreamUrls, is_aws_region};
-use anabranch_client::{CallError, Credentials, Endpoint, Kinesis, Route};
+use anabranch_client::{CallError, Credentials, Endpoint, Kinesis};
 use anabranch_crds::Secrets;
 use anabranch_crds::pipe::PipeSource;
 use anabranch_pipes_records::DeliveryError;
@@ -80,8 +80,6 @@ impl SourceClient {
                 session_token: None,
             };
             let kinesis = Kinesis::with_tls(endpoint, Some(Arc::clone(&tls)), region, no_keys);
-            // The proxy of the environment may be meant for other pipes.
-            let kinesis = kinesis.with_route(Route::DirectFirst);
             // Not every server understands CBOR.
             Arc::new(kinesis.with_codec(Codec::Json).with_timeout(TIMEOUT))
         };

@@ -117,8 +117,8 @@ impl Bucket {
         Path::parse(&key).unwrap_or_else(|_| Path::from(key))
     }
 
-    /// The path in release 0.2, which escaped `folder` a second time.
-    pub(super) fn old_path(&self, folder: &str, name: &str) -> Path {
+    /// The path for [`Origin::ResumedUnversioned`], which escapes `folder` a second time.
+    pub(super) fn unversioned_path(&self, folder: &str, name: &str) -> Path {
         Path::from(format!("{}{folder}{}", self.prefix, self.file(name)))
     }
 
@@ -218,13 +218,13 @@ impl Bucket {
     }
 }
 
-/// Whether the file of the earlier worker can have more than `records`. Release 0.2 did not count them.
+/// Whether the file of the earlier worker can have more than `records`. An unversioned plan does not count them.
 fn may_lack_records(records: &[&UserRecord], origin: Origin) -> bool {
     let recent = timestamp(SystemTime::now()).as_millis() - RECENT_AGE_MAX;
     match origin {
         Origin::New | Origin::Resumed => false,
         Origin::ResumedInPart => true,
-        Origin::ResumedFromOldPaths => records
+        Origin::ResumedUnversioned => records
             .iter()
             .any(|record| record.arrival_millis() < recent),
     }
@@ -243,7 +243,7 @@ mod tests {
                 ..UserRecord::default()
             };
             let may_lack = |origin| may_lack_records(&[&record], origin);
-            assert_eq!(may_lack(Origin::ResumedFromOldPaths), expected);
+            assert_eq!(may_lack(Origin::ResumedUnversioned), expected);
             assert!(may_lack(Origin::ResumedInPart) && !may_lack(Origin::Resumed));
         }
     }

@@ -141,7 +141,7 @@ impl IcebergTable {
         }
         let table = self.of_catalog(table)?;
 
-        if batch.origin != Origin::ResumedFromOldPaths || !commit.may_have_expired(table.metadata())
+        if batch.origin != Origin::ResumedUnversioned || !commit.may_have_expired(table.metadata())
         {
             return Ok(Some(table));
         }

@@ -85,7 +85,7 @@ impl<'a> CommitOnce<'a> {
         format!("{}-{}-", self.pipe, self.name)
     }
 
-    /// Whether a snapshot has expired that could have had the files. Release 0.2 noted them only there.
+    /// Whether a snapshot has expired that could have had the files. Those of an unversioned plan are noted only there.
     pub(super) fn may_have_expired(&self, metadata: &TableMetadata) -> bool {
         let follows_gap = |snapshot: &&SnapshotRef| match snapshot.parent_snapshot_id() {
             Some(parent) => metadata.snapshot_by_id(parent).is_none(),
@@ -123,7 +123,7 @@ impl<'a> CommitOnce<'a> {
     /// The error that asks the user to decide, if nothing in the table says whether it has the files.
     pub(super) fn question(&self) -> String {
         format!(
-            "snapshots have expired, so the table may have the last batch of release 743f1a3: \
+            "snapshots have expired, so the table may have the last batch of the pipe already: \
              set its property {} to {COMMITTED} or to {MISSING}",
             self.property()
         )

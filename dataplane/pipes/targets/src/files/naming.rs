@@ -208,13 +208,15 @@ impl Naming {
         attempt: usize,
         records: &[&'a UserRecord],
     ) -> Result<Vec<File<'a>>, DeliveryError> {
-        if attempt == 0 && batch.origin == Origin::ResumedFromOldPaths {
-            let files = group_by(records, |record| self.partitioner.old_folder(record))?
-                .into_iter()
-                .map(|(folder, records)| File {
-                    path: self.bucket.old_path(&folder, batch.name),
-                    records,
-                });
+        if attempt == 0 && batch.origin == Origin::ResumedUnversioned {
+            let files = group_by(records, |record| {
+                self.partitioner.unversioned_folder(record)
+            })?
+            .into_iter()
+            .map(|(folder, records)| File {
+                path: self.bucket.unversioned_path(&folder, batch.name),
+                records,
+            });
             return Ok(files.collect());
         }
 

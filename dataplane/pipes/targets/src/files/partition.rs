@@ -111,8 +111,8 @@ impl Partitioner {
         folder
     }
 
-    /// The folder in release 0.2, which knew only top-level fields with exactly the name.
-    pub(super) fn old_folder(&self, record: &UserRecord) -> Result<String, RecordError> {
+    /// The folder in an unversioned plan, which knows only top-level fields with exactly the name.
+    pub(super) fn unversioned_folder(&self, record: &UserRecord) -> Result<String, RecordError> {
         if self.fields.is_empty() {
             return Ok(self.folder(&self.partition(record)?));
         }

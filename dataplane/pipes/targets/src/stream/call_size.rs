@@ -1,7 +1,7 @@
 //! Keeps the calls to a distant stream small enough for the link.
 //!
 //! The client waits as long as a call makes progress. But it cannot see what a proxy has buffered, and a server may have a deadline for
-//! the whole request, as Anabranch had up to release 0.4.
+//! the whole request.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;

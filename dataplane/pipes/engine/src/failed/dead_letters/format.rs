@@ -68,7 +68,7 @@ impl DeadLetter {
     }
 }
 
-/// The member `anabranch` of a failure record. Release 0.2 does not write it.
+/// The member `anabranch` of a failure record. A stored record may lack it.
 #[derive(Default, Serialize, Deserialize)]
 struct Extension {
     #[serde(flatten)]

@@ -1,7 +1,7 @@
 //! Replaces the count of a pipe's dead letters with the number that their destination has.
 //!
-//! Workers count the writes that were confirmed. That misses the copy that a crash or a lost response leaves, the dead letters of
-//! release 0.3, and objects that are deleted from a bucket.
+//! Workers count the writes that were confirmed. That misses the copy that a crash or a lost response leaves, dead letters that were
+//! written without a count, and objects that are deleted from a bucket.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -187,7 +187,7 @@ pub(super) fn waves(
     waves
 }
 
-/// Gives each user record a checkpoint of its own. Dead letters of release 0.2 do not number them.
+/// Gives each user record a checkpoint of its own. A dead letter without the member `anabranch` does not number them.
 fn separate(records: &mut [Decoded], transforms: bool) {
     let mut before = None;
     for Decoded { record, .. } in records {

@@ -120,7 +120,7 @@ impl<'a> Delivery<'a> {
 
     /// Makes one attempt, and plans the steps that follow from its answer.
     async fn send(&mut self, mut part: Part<UserRecord>) -> Result<(), Stop> {
-        self.lane.end_at_record(&mut part.records).await?;
+        self.lane.end_at_record(&mut part.records);
         let sent = Instant::now();
         let Err(error) = self.lane.call(&part).await? else {
             self.lane.delivered(&part.records, self.is_in_order, sent);

@@ -66,7 +66,7 @@ impl PipeReport {
     pub(crate) fn resume(&self, stream: &str, entry: Option<&Value>, stored: &TotalsByShare) {
         self.starts.resume(entry);
         self.forget_totals();
-        // After an owner of release 0.3, it is not known which rejections are recent.
+        // An entry without this member does not tell which rejections are recent.
         let included = entry.and_then(|entry| TotalsByShare::deserialize(&entry[INCLUDED]).ok());
         let shares = included.unwrap_or_else(|| stored.clone());
         *self.totals.lock() = Totals::resumed(health_in(entry), shares);

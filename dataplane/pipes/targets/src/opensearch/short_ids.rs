@@ -1,17 +1,17 @@
-//! Changes a pipe from the document IDs of release 0.2, which lack the pipe and the stream, to IDs that cannot collide.
+//! Changes a pipe from *short* document IDs, which lack the pipe and the stream, to full IDs, which cannot collide.
 //!
-//! That release may have sent any record that arrived before the upgrade. So the pipe stores a time after the upgrade, once.
-//! Later records get new IDs. For an earlier record:
+//! A pipe with a [zero-based lease](is_zero_based_lease) and without a [`Switch`] may have sent any record so far under its short ID.
+//! So it stores a time in the near future, once. Later records get full IDs. For an earlier record:
 //!
-//! * If no other such pipe writes to OpenSearch, it keeps its former ID, which is then unique.
-//! * Otherwise the pipe reads the document with that ID. Unless that is the record, the record gets a new ID.
+//! * If no other such pipe writes to OpenSearch, it keeps its short ID, which is then unique.
+//! * Otherwise the pipe reads the document with that ID. Unless that is the record, the record gets a full ID.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::timestamp;
-use anabranch_pipe_api::pipe_state::{HEALTH, LEASES, PipeEntries};
+use anabranch_pipe_api::pipe_state::{HEALTH, LEASES, PipeEntries, is_zero_based_lease};
 use anabranch_pipes_records::{Batch, DeliveryError, RunKind, UserRecord};
 use anabranch_wire::versioned_json::decode;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
@@ -21,27 +21,26 @@ use tokio::sync::OnceCell;
 
 use super::TIMEOUT;
 use crate::connection::HttpEndpoint;
-use crate::earlier_releases::is_former_lease;
 use crate::state::PipeStore;
 
 /// `documents/PIPE`: a [`Switch`]. It outlasts `anabranch pipe move`.
 pub const DOCUMENTS: &str = "documents/";
 
-/// How long a worker of release 0.2 may continue after it has lost its lease, and how far clocks may differ, in milliseconds.
+/// How long the last worker may have sent short IDs after it lost its lease, and how far clocks may differ, in milliseconds.
 const MARGIN: i64 = 60_000;
 
-/// When a pipe changes to the new IDs.
+/// When a pipe changes to full IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Switch {
-    /// Milliseconds since 1970. No record that arrives from then on has a former ID.
+    /// Milliseconds since 1970. No record that arrives from then on has a short ID.
     at: i64,
-    /// Whether another pipe of release 0.2 writes to OpenSearch.
+    /// Whether another pipe with a zero-based lease writes to OpenSearch.
     may_collide: bool,
 }
 
 #[derive(Debug)]
-pub(super) struct FormerIds {
+pub(super) struct ShortIds {
     store: Arc<dyn PipeStore>,
     multi_get: HttpEndpoint,
     search: HttpEndpoint,
@@ -69,7 +68,7 @@ struct Document {
     error: Value,
 }
 
-impl FormerIds {
+impl ShortIds {
     /// `bulk` is the Bulk API of one index.
     pub(super) fn new(store: Arc<dyn PipeStore>, bulk: &HttpEndpoint) -> Self {
         Self {
@@ -80,14 +79,14 @@ impl FormerIds {
         }
     }
 
-    /// The former IDs of the records that need one, by offset. `documents` has an entry for each record.
+    /// The short IDs of the records that need one, by offset. `documents` has an entry for each record.
     pub(super) async fn of(
         &self,
         batch: &Batch<'_>,
         documents: &[&[u8]],
     ) -> Result<HashMap<usize, String>, DeliveryError> {
         let switch = self.switch.get_or_try_init(|| self.load(batch)).await?;
-        // A dead letter has no document yet, and its former ID can be that of the next member of its aggregate.
+        // A dead letter has no document yet, and its short ID can be that of the next member of its aggregate.
         let is_live = batch.run_kind == RunKind::Live;
         let earlier = batch
             .records
@@ -169,13 +168,13 @@ async fn ask<T: serde::de::DeserializeOwned>(
         .ok_or_else(|| {
             let summary = response.summary();
             DeliveryError::Target(format!(
-                "cannot read the documents of release 743f1a3: {summary}"
+                "cannot read the documents that the pipe may have written already: {summary}"
             ))
         });
     read.map(Some)
 }
 
-/// The ID that release 0.2 gave the document of a record.
+/// The short ID of a record's document.
 fn id(record: &UserRecord) -> String {
     let first = format!("{}-{}", record.shard, record.sequence_number);
     match (record.kept_before, record.piece) {
@@ -189,12 +188,12 @@ fn has_other_pipe(entries: &PipeEntries, pipe: &str) -> bool {
     entries.iter().any(|(key, health)| {
         let other = key.strip_prefix(HEALTH).filter(|name| *name != pipe);
         let lease = other.and_then(|name| entries.get(&format!("{LEASES}{name}")));
-        health["target"] == "opensearch" && lease.is_some_and(is_former_lease)
+        health["target"] == "opensearch" && lease.is_some_and(is_zero_based_lease)
     })
 }
 
-/// Compares a stored document with that of a record. Release 0.2 parsed and printed each document, which can change the last digit
-/// of a number.
+/// Compares a stored document with that of a record. A document with a short ID may have been parsed and printed, which can change
+/// the last digit of a number.
 fn is_same(stored: &Value, document: &[u8]) -> bool {
     serde_json::from_slice::<Value>(document).is_ok_and(|own| {
         own == *stored

@@ -1,6 +1,6 @@
 //! Removes the positions of enhanced fan-out consumers whose shard, stream or consumer is gone.
 //!
-//! The tables do not know the catalog. But those of every release remove a position that is a year old, so an ended position is stored
+//! The tables do not know the catalog. But they remove a position that is a year old, so an ended position is stored
 //! again with the time 0. This is safe even with a stale catalog: positions serve only to measure the lag.
 
 use std::time::Duration;

@@ -69,7 +69,7 @@ impl ListedLease {
         let lease = Lease::of_item(application, item)?;
         let is_reset = match item[RESET_ATTRIBUTE]["S"].as_str() {
             Some(checkpoint) => checkpoint == lease.checkpoint,
-            // Only a reset writes this member, also in release 0.5. For the port to Go, it writes no renewal.
+            // Only a reset writes this member. For the port to Go, it writes no renewal.
             None => member == Some("2147483647") || lease.renewal.is_empty(),
         };
         Some(Self {

@@ -128,7 +128,7 @@ fn extend_cursor(edit: &mut Edit<'_>, watermark: &Watermark) -> u64 {
     let cursor = edit.cursor(watermark.shard);
     if cursor.expired_at.is_none() && watermark.end >= cursor.end && watermark.continues(cursor) {
         if let Some(extension) = watermark.extension {
-            // `from` is new only to a cursor of release 0.3.
+            // `from` is new only to an unmarked cursor.
             let earlier = extension.before.into_iter().chain([extension.from]);
             cursor.extend_to(extension.to, earlier);
         }

@@ -14,6 +14,7 @@ use anabranch_state::{Change, Restore, StateMachine, Values};
 use prost::Message;
 
 use crate::RestoreQueues;
+use crate::stored::{Key, decode};
 
 const HOUR: u64 = 3_600_000;
 
@@ -90,12 +91,19 @@ impl Replica {
         self.store(changes);
     }
 
+    fn cursor_end(&self, shard: u32) -> u64 {
+        let key = Key::Cursor(shard).encode(self.identity.id.into());
+        let stored = self.values.get(&key);
+        stored.map_or(0, |it| decode::<Cursor>(it).expect("a cursor").end)
+    }
+
     /// Takes from shards that have `ends` records.
     fn take_of(&mut self, ends: &[u64], limit: u32, visibility: u64) -> Take {
         self.tokens += 1;
         let watermarks = (0..).zip(ends).map(|(shard, &end)| Watermark {
             shard,
             end,
+            checked_end: self.cursor_end(shard),
             ..Watermark::default()
         });
         Take {
@@ -377,6 +385,7 @@ fn fill(replica: &mut Replica) -> Response {
         take.max_receive_count = Some(1);
         for (watermark, shard) in take.watermarks.iter_mut().zip(&mut shards) {
             watermark.shard = shard;
+            watermark.checked_end = replica.cursor_end(shard);
         }
         let response = replica.send(Command::Take(take));
         assert!(response.state_bytes < STATE_BYTES_MAX + 30_000);
@@ -425,7 +434,7 @@ fn ordinals_that_a_shard_uses_again_are_delivered_again() {
     replica.clock += 5000;
     let watermark = |replica: &mut Replica, checked_end| {
         let mut take = replica.take_of(&[6], 10, HOUR);
-        (take.watermarks[0].arrival, take.watermarks[0].checked_end) = (5000, checked_end);
+        take.watermarks[0].checked_end = checked_end;
         ordinals(&replica.send(Command::Take(take)).taken)
     };
     assert!(watermark(&mut replica, 0).is_empty(), "unchecked");

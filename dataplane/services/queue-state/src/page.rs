@@ -53,10 +53,10 @@ pub(crate) struct Slot {
     /// maximum is lowered, a record that has failed in a batch still gets one attempt in a receive of its own.
     #[prost(bool, tag = 7)]
     pub(crate) may_become_dead: bool,
-    /// When the record became a dead letter, by the system clock. Release 0.3 stores no such time.
+    /// When the record became a dead letter, by the system clock. A stored dead letter may lack it.
     #[prost(uint64, optional, tag = 8)]
     pub(crate) dead_since: Option<u64>,
-    /// Whether the record was a dead letter. Versions up to 0.5 drop this field.
+    /// Whether the record was a dead letter.
     #[prost(bool, tag = 9)]
     pub(crate) is_restored: bool,
 }

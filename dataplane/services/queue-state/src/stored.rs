@@ -96,13 +96,13 @@ pub(crate) struct Header {
     /// Since when the catalog has no queue with this ID.
     #[prost(uint64, optional, tag = 8)]
     pub(crate) orphaned: Option<u64>,
-    /// When `expired` last grew. Version 0.3 drops this field.
+    /// When `expired` last grew.
     #[prost(uint64, optional, tag = 9)]
     pub(crate) last_expiry: Option<u64>,
-    /// The second in which a worker last received a record. A move of the queue removes it, and so do versions up to 0.5.
+    /// The second in which a worker last received a record. A move of the queue removes it.
     #[prost(uint64, optional, tag = 10)]
     pub(crate) last_receive: Option<u64>,
-    /// The number of moves. Versions up to 0.5 drop this field.
+    /// The number of moves.
     #[prost(uint64, tag = 11)]
     pub(crate) moves: u64,
 }

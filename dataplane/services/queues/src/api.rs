@@ -41,7 +41,7 @@ pub struct Delivery {
     pub arrival: Timestamp,
     pub first_receive: Timestamp,
     pub receive_count: u32,
-    /// When the record became a dead letter. `None` for other records, and for the dead letters of release 0.3.
+    /// When the record became a dead letter. `None` for other records, and for a dead letter that was stored without the time.
     pub dead_since: Option<Timestamp>,
 }
 

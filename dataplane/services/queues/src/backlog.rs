@@ -241,8 +241,8 @@ impl Queues {
             return Ok(None);
         }
 
-        // The state needs the end of a closed shard to know when the shard is drained, and to count its expired records. A cursor
-        // of release 0.3 needs its first mark.
+        // The state needs the end of a closed shard to know when the shard is drained, and to count its expired records. An
+        // unmarked cursor needs its first mark.
         if (shard.status.is_closed() || cursor.end_mark().is_none())
             && !cursor.is_closed
             && let Observed::End(end) = self.observe(stream, queue, shard, cursor).await?

@@ -140,7 +140,7 @@ impl Log<'_> {
         let mut ordinal = ordinals.start;
         for _ in 0..DAMAGE_STEPS_MAX {
             let next = with_deadline(self.locate(ReadFrom::AfterDamage(ordinal))).await?;
-            // Neither a pod of release 0.3 nor a lagging replica names a later record.
+            // A lagging replica names no later record.
             if next <= ordinal || next >= ordinals.end {
                 return Ok((ordinals.end, None));
             }
@@ -178,7 +178,7 @@ impl Log<'_> {
             });
         }
 
-        // A read also repairs the entry, confirms the end of the log, and works with a pod of release 0.3.
+        // A read also repairs the entry, and confirms the end of the log.
         let one = ReadLimits {
             records_max: 1,
             bytes_max: 1,
@@ -188,7 +188,7 @@ impl Log<'_> {
             .shards
             .read(self.stream, self.shard, from, one, Reader::Search);
         let batch = match reading.await {
-            Err(error) if error.is_damage() && !error.may_be_missing_key() => {
+            Err(error) if error.is_damage() && !error.is_missing_key() => {
                 let start = match unread {
                     Err(error) if error.is_damage() => None,
                     unread => unread?.entry_start,

@@ -7,7 +7,7 @@
 //! **Invariant:** each record before a cursor is the one that the queue has seen, or has expired, or is before the newest of the
 //! cursor's [unverified marks](Cursor::unverified).
 
-mod earlier_releases;
+mod unmarked_cursor;
 
 use crate::api::QueueError;
 use crate::log::{Log, Stored};

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anabranch_catalog::InternalStream;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Queue, QueueStart, Shard, ShardStatus, Stream};
-use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::retention::trim_horizon;
 use anabranch_shard_api::ReadFrom;
@@ -24,7 +23,6 @@ use crate::queues::{CONCURRENT_SHARDS, Queues, TIME_LIMIT, with_deadline};
 const STATE_STREAM: InternalStream = InternalStream {
     name: QUEUES_STREAM,
     shard_count: 4,
-    level: FeatureLevel::QUEUES,
 };
 /// `LATEST` means the time of creation if the queue is opened later than this, as it is after its state was lost.
 const OPENING_DELAY_MAX: Duration = Duration::from_mins(1);
@@ -84,7 +82,7 @@ impl Queues {
     pub async fn open(&self, stream: &Stream, queue: &Queue) -> Result<Timestamp, QueueError> {
         let deadline = Instant::now() + TIME_LIMIT;
         STATE_STREAM
-            .wait_or_create(&*self.catalog, &*self.shards, &*self.entropy, deadline)
+            .wait_or_create(&*self.catalog, &*self.entropy, deadline)
             .await
             .map_err(|error| QueueError::NotOpen(format!("queues are unavailable: {error}")))?;
         if let Some(began) = self.began(stream, queue).await? {

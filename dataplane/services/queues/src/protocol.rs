@@ -11,8 +11,6 @@ use crate::path::Path;
 
 /// The `operation` of each `StateRequest`.
 pub const OPERATION: &str = "Queue";
-/// After a gap between arrivals of up to this time, a gateway of release 0.3 offers a watermark without a check.
-const UNCHECKED_GAP_MAX_MS: u64 = 500;
 
 /// An identifier of 128 bits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
@@ -84,7 +82,7 @@ pub struct Cursor {
     /// When the shard was found to have expired.
     #[prost(uint64, optional, tag = 6)]
     pub expired_at: Option<u64>,
-    /// In ascending order, and none after `end`. Release 0.3 drops them.
+    /// In ascending order, and none after `end`.
     #[prost(message, repeated, tag = 7)]
     pub marks: Vec<Mark>,
     /// The marks that the cursor has passed while they and all records before them were unreadable. Usually empty.
@@ -93,7 +91,7 @@ pub struct Cursor {
 }
 
 impl Cursor {
-    /// The mark at `end`. `None` if release 0.3 has advanced or stored the cursor last.
+    /// The mark at `end`. `None` for an *unmarked* cursor, which was stored without one.
     pub fn end_mark(&self) -> Option<Mark> {
         let newest = self.marks.last().copied().unwrap_or_default();
         (newest.end == self.end).then_some(newest)
@@ -182,7 +180,7 @@ impl Command {
     }
 }
 
-/// How much the response to a `Describe` contains. Release 0.3 reads the value as a `bool`.
+/// How much the response to a `Describe` contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub enum Detail {
@@ -249,11 +247,11 @@ pub struct Watermark {
     pub arrival: u64,
     #[prost(bool, tag = 4)]
     pub is_closed: bool,
-    /// The gateway has checked that the shard still has the records before this [`Cursor::end`]. Release 0.3 uses it in place of
+    /// The gateway has checked that the shard still has the records before this [`Cursor::end`]. It counts only without an
     /// `extension`.
     #[prost(uint64, tag = 5)]
     pub checked_end: u64,
-    /// `None` from a gateway of release 0.3.
+    /// `None` if the cursor is unmarked, and the gateway has found no readable mark for it.
     #[prost(message, optional, tag = 6)]
     pub extension: Option<Extension>,
 }
@@ -277,9 +275,7 @@ impl Watermark {
     /// Whether the watermark is known to continue the records that `cursor` has seen.
     pub fn continues(&self, cursor: &Cursor) -> bool {
         let Some(Extension { epoch, from, .. }) = self.extension else {
-            return cursor.end == 0
-                || self.checked_end == cursor.end
-                || self.arrival <= cursor.arrival.saturating_add(UNCHECKED_GAP_MAX_MS);
+            return self.checked_end == cursor.end;
         };
         epoch == cursor.epoch
             && from.end == cursor.end

@@ -106,9 +106,7 @@ impl RecordCache {
             found => found,
         };
         match found {
-            Err(error) if error.is_damage() && !error.may_be_missing_key() => {
-                Ok(Found::Damaged(error))
-            }
+            Err(error) if error.is_damage() && !error.is_missing_key() => Ok(Found::Damaged(error)),
             found => found,
         }
     }

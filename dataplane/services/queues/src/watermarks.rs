@@ -64,7 +64,7 @@ impl Queues {
             to,
             before: new.and_then(|new| new.before),
         };
-        // A cursor of release 0.3 stays without marks until a readable one is found.
+        // An unmarked cursor stays so until a readable mark is found.
         let is_marked = new.is_some() || cursor.end_mark().is_some();
         let is_last_step = to.end >= end.next_ordinal || to.end == cursor.end;
         Ok(Observed::End(ShardEnd {
@@ -91,11 +91,8 @@ impl Queues {
         let Some(rewind) = self.log_of(stream, shard).check(cursor).await? else {
             return Ok(None);
         };
-        let goes_back = rewind.end < cursor.end;
         let reported = self.rewind(stream, queue, shard, rewind).await?;
-        let reported = reported.unwrap_or_else(|| cursor.clone());
-        // The state of release 0.3 ignores unverified marks.
-        Ok((goes_back || reported.epoch != cursor.epoch).then_some(reported))
+        Ok(Some(reported.unwrap_or_else(|| cursor.clone())))
     }
 
     /// Returns the new cursor.

@@ -14,7 +14,7 @@ const POSITION: &str = r#"{"application":"c","key":"shardId-000000000000","owner
 const TOKEN_KEY: &[u8] = b"f\0once";
 const TOKEN: &str =
     r#"{"expires":1766000601,"digest":"fdce55acd43ac01d98bdca4939e13856","output":{}}"#;
-/// The members that release 743f1a3 does not write.
+/// A definition with the optional members.
 const SETTINGS: &str = r#"{"capacityChanges":{"LastDecreaseDateTime":1766000000,"NumberOfDecreasesToday":1},"create":{"AttributeDefinitions":[{"AttributeName":"k","AttributeType":"S"}],"DeletionProtectionEnabled":false,"KeySchema":[{"AttributeName":"k","KeyType":"HASH"}],"ProvisionedThroughput":{"ReadCapacityUnits":2,"WriteCapacityUnits":3},"SSESpecification":{"Enabled":true,"KMSMasterKeyId":"arn:aws:kms:us-east-1:000000000000:key/a","SSEType":"KMS"},"TableClass":"STANDARD","TableName":"app"},"created":1766000000.0,"tableId":"5f0c","tags":[{"Key":"team","Value":"a"}],"throughput":{"":{"ReadUnitsPerSecond":15000}}}"#;
 
 impl State {
@@ -86,7 +86,7 @@ fn golden_settings_and_tokens_are_read_and_written() {
     assert_eq!(state.ok(LIST_LEASES, &Value::Null), json!([]));
 }
 
-/// Release 743f1a3 accepted requests that left these values, and could not restore them.
+/// No valid request leaves these values, but stored states have them.
 #[test]
 fn all_that_a_release_has_stored_is_restored() {
     let index = |name: &str| {

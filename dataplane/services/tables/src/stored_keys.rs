@@ -8,9 +8,8 @@
 //! p  name                                                      entry of the pipes' state, or a console sign-out
 //! ```
 //!
-//! `tables::key_text` gives the form of partition and sort keys. A key of another kind is kept, and has no effect. Release 0.2
-//! rejects such keys, but keeps positions that it cannot read. So a token is stored under the key of a position with an empty
-//! consumer name.
+//! `tables::key_text` gives the form of partition and sort keys. A key of another kind is kept, and has no effect.
+//! A token is stored under the key of a position with an empty consumer name.
 
 use anabranch_state::Values;
 use bytes::{BufMut, Bytes, BytesMut};

@@ -107,7 +107,7 @@ fn more_than_three_indexes_lower_the_size_limit() {
 }
 
 #[test]
-fn an_overweight_item_of_an_earlier_release_can_be_updated() {
+fn a_stored_overweight_item_can_be_updated() {
     // 8,400 values in 30 lists weigh 252,000.
     let flags = json!({ "L": vec![json!({ "BOOL": true }); 8400] });
     let heavy = (1..30).fold(flags, |inner, _| json!({ "L": [inner] }));

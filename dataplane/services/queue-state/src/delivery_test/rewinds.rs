@@ -411,34 +411,34 @@ async fn a_loss_at_the_end_of_a_long_backlog_repeats_only_its_last_step() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cursor_of_release_0_3_notices_a_loss_before_and_after_its_first_mark() {
+async fn an_unmarked_cursor_notices_a_loss_before_and_after_its_first_mark() {
     let world = World::new(0, QueueAttributes::default()).await;
-    world.cluster.parts().is_release_0_3 = true;
+    world.cluster.parts().drops_marks = true;
     work_through(&world, &["a", "b", "c"]).await;
     world.lose_from(0, 2);
     work_through(&world, &["d", "e"]).await;
 
-    world.cluster.parts().is_release_0_3 = false;
+    world.cluster.parts().drops_marks = false;
     work_through(&world, &["f"]).await;
     world.lose_from(0, 4);
     world.cluster.parts().skipped = Duration::ZERO;
     work_through(&world, &["x"]).await;
 }
 
-/// Release 0.3 has delivered four records, and no receive has followed the upgrade.
-async fn upgraded_from_0_3() -> World {
+/// The queue has delivered four records, and has stored its cursor without marks.
+async fn with_unmarked_cursor() -> World {
     let world = World::new(0, QueueAttributes::default()).await;
-    world.cluster.parts().is_release_0_3 = true;
+    world.cluster.parts().drops_marks = true;
     work_through(&world, &["a", "b", "c", "d"]).await;
     sleep(Duration::from_mins(2)).await;
-    world.cluster.parts().is_release_0_3 = false;
+    world.cluster.parts().drops_marks = false;
     world
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_damage_hides_a_loss_from_a_cursor_of_release_0_3() {
+async fn no_damage_hides_a_loss_from_an_unmarked_cursor() {
     for (pattern, locates_damage) in (0..16).flat_map(|it| [(it, true), (it, false)]) {
-        let world = upgraded_from_0_3().await;
+        let world = with_unmarked_cursor().await;
         world.cluster.parts().locates_damage = locates_damage;
         world.lose_from(0, 2);
         put_later(&world, &["x", "y", "z"]);
@@ -456,10 +456,10 @@ async fn no_damage_hides_a_loss_from_a_cursor_of_release_0_3() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_damage_on_pods_of_release_0_3_blocks_new_records() {
-    for pattern in 0..16 {
-        let world = upgraded_from_0_3().await;
-        world.cluster.parts().is_release_0_3 = true;
+async fn no_damage_before_an_unmarked_cursor_blocks_new_records() {
+    for (pattern, locates_damage) in (0..16).flat_map(|it| [(it, true), (it, false)]) {
+        let world = with_unmarked_cursor().await;
+        world.cluster.parts().locates_damage = locates_damage;
         damage_by(&world, pattern);
         put_later(&world, &["z"]);
         assert!(work(&world).await.ends_with('z'), "{pattern:04b}");
@@ -467,8 +467,8 @@ async fn no_damage_on_pods_of_release_0_3_blocks_new_records() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cursor_of_release_0_3_gets_its_first_mark_without_a_receive() {
-    let world = upgraded_from_0_3().await;
+async fn an_unmarked_cursor_gets_its_first_mark_without_a_receive() {
+    let world = with_unmarked_cursor().await;
     world.monitor();
     sleep(Duration::from_secs(1)).await;
     world.lose_from(0, 3);

@@ -10,7 +10,6 @@ use anabranch_domain::catalog::{
     Account, Change, CreateQueue, CreateStream, Queue, QueueAttributes, QueueStart, Shard,
     ShardStatus, Snapshot, Stream, StreamBecameActive, Tags,
 };
-use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::quota::Limits;
@@ -67,8 +66,8 @@ pub(super) struct Parts {
     pub(super) skipped: Duration,
     /// The number of requests to the state of [`QUEUE`].
     pub(super) requests: usize,
-    /// Whether the pods neither store marks nor report checksums.
-    pub(super) is_release_0_3: bool,
+    /// Whether the state advances its cursors without marks.
+    pub(super) drops_marks: bool,
     /// Whether a shard tells where a damaged entry begins. It cannot for a missing chunk.
     pub(super) locates_damage: bool,
     /// Whether requests for headers fail, while reads work.
@@ -158,7 +157,7 @@ impl World {
             random: fastrand::Rng::with_seed(seed),
             skipped: Duration::ZERO,
             requests: 0,
-            is_release_0_3: false,
+            drops_marks: false,
             locates_damage: true,
             are_headers_unavailable: false,
         };
@@ -461,15 +460,11 @@ impl StateClient for Cluster {
         let parts = &mut *self.parts();
         let mut decoded = Request::decode(request.body.clone()).expect("valid");
         parts.requests += usize::from(u128::from(decoded.queue.id) == QUEUE.to_bits());
-        if parts.is_release_0_3 {
-            match &mut decoded.command {
-                Some(Command::Take(take)) => {
-                    for watermark in &mut take.watermarks {
-                        watermark.extension = None;
-                    }
-                }
-                Some(Command::Rewind(rewind)) => rewind.unverified = None,
-                _ => {}
+        if parts.drops_marks
+            && let Some(Command::Take(take)) = &mut decoded.command
+        {
+            for watermark in &mut take.watermarks {
+                watermark.extension = None;
             }
             request.body = decoded.encode_to_vec().into();
         }
@@ -522,12 +517,6 @@ impl ShardClient for Cluster {
     }
 
     async fn locate(&self, _: &Stream, shard: &Shard, from: ReadFrom) -> Result<Resume, ReadError> {
-        let from = match from {
-            ReadFrom::AfterDamage(ordinal) if self.parts().is_release_0_3 => {
-                ReadFrom::Ordinal(ordinal)
-            }
-            from => from,
-        };
         self.with_log(shard, |log| {
             let mut found = log.locate(from);
             found.ordinal = found.ordinal.min(log.lagging_end.unwrap_or(u64::MAX));
@@ -546,12 +535,11 @@ impl ShardClient for Cluster {
         if self.parts().are_headers_unavailable {
             return Err(ReadError::Unavailable("no leader".to_owned()));
         }
-        let has_checksums = !self.parts().is_release_0_3;
-        let locates_damage = has_checksums && self.parts().locates_damage;
+        let locates_damage = self.parts().locates_damage;
         Ok(self.with_log(shard, |log| {
             let header = log.entries_from(next).first().map(Entry::envelope);
             let fault = header.and_then(|header| log.faults.get(&header.position.index));
-            let is_known = has_checksums && next >= log.first && fault != Some(&DAMAGED_HEADER);
+            let is_known = next >= log.first && fault != Some(&DAMAGED_HEADER);
             Unread {
                 records: log.end().next_ordinal.saturating_sub(next),
                 oldest_arrival: header.map(|it| it.time),
@@ -607,10 +595,6 @@ impl ShardClient for Cluster {
 
     async fn load_sketch(&self, _: &Shard, _: Timestamp) -> Option<LoadSketch> {
         unreachable!("not used by queues")
-    }
-
-    async fn feature_levels(&self, _: &Snapshot) -> PodLevels {
-        unreachable!("the internal stream exists")
     }
 
     async fn server_problems(&self, _: &Snapshot) -> Vec<ServerProblem> {

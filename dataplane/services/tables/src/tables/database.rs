@@ -213,7 +213,7 @@ impl Database {
     }
 }
 
-/// Decodes a stored item. Release 0.2 let a transaction change or remove its key attributes: the stored key restores them.
+/// Decodes a stored item. Its key attributes may be changed or missing: the stored key restores them.
 fn keyed_item(
     table: &str,
     definition: &Definition,

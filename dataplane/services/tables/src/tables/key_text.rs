@@ -133,9 +133,9 @@ mod tests {
         }
     }
 
-    /// Earlier releases took the form from version 3.2 of the library. If a later version differs, this test goes, not the form.
+    /// Stored keys have the form of version 3.2 of the library. If a later version differs, this test goes, not the form.
     #[test]
-    fn numbers_have_the_form_that_earlier_releases_stored() {
+    fn numbers_have_the_form_of_the_library() {
         for sign in ["", "-", "+"] {
             for whole in ["", "0", "7", "0070", "1234567890123456789"] {
                 for fraction in ["", ".", ".0", ".5", ".00500", ".1234567890123456789"] {

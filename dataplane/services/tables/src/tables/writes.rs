@@ -318,7 +318,7 @@ impl Tables {
         let Some(json) = self.database.get(key)? else {
             return Ok(None);
         };
-        // An item that an earlier release has accepted may stay as large as it is.
+        // A stored item above the limit may stay as large as it is.
         let has_grown = json.len() > values.get(&key.stored).map_or(0, Bytes::len);
         if has_grown && json.len() > ITEM_JSON_BYTES_MAX {
             return Err(Refusal::invalid(

@@ -1,4 +1,4 @@
-//! Checks a cursor that release 0.3 has advanced without a mark.
+//! Checks a cursor that was stored without a mark at its end.
 
 use std::time::Duration;
 

@@ -18,3 +18,21 @@
 {{- end -}}
 {{- end -}}
 {{- end -}}
+
+{{/* A running installation upgrades from the previous release only. The operator checks the shard pods. When the chart is rendered
+without a cluster, nothing is refused. */}}
+{{- define "anabranch.refuseUnsupportedUpgrade" -}}
+{{- $previous := "0.6.0" -}}
+{{- $names := list -}}
+{{- range $component := list "operator" "gateway" "worker" -}}
+{{- $name := printf "%s-%s" (include "anabranch.fullname" $) $component -}}
+{{- $found := lookup "apps/v1" "Deployment" $.Release.Namespace $name | default dict -}}
+{{- $version := dig "metadata" "labels" "helm.sh/chart" "" $found | regexFind "[0-9]+\\.[0-9]+\\.[0-9]+" | default $previous -}}
+{{- if and (semverCompare (printf "<%s" $previous) $version) (gt (int (dig "spec" "replicas" 0 $found)) 0) -}}
+{{- $names = append $names $name -}}
+{{- end -}}
+{{- end -}}
+{{- with $names -}}
+{{- fail (printf "these Deployments run a release before %s: %s. Upgrade to %s first. Or accept downtime: run `kubectl delete -n %s deployment %s`, repeat this upgrade, and then delete all shard pods at once" $previous (join ", " .) $previous $.Release.Namespace (join " " .)) -}}
+{{- end -}}
+{{- end -}}

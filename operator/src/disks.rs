@@ -184,7 +184,7 @@ impl DiskMonitor {
         let disk = match self.health.disk_unless_silent(&pod).await {
             Ok(disk) => disk,
             Err(failure) => {
-                debug!(%pod, failure, "pod is unreachable");
+                debug!(%pod, %failure, "pod is unreachable");
                 return None;
             }
         };

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{Archiving, with_causes};
 use anabranch_domain::ShardUid;
-use anabranch_domain::feature_level::{self, FeatureLevel};
 use anabranch_domain::tiering::Archive;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{ArchiveCheck, ShardClient as _, with_serving_pods};
@@ -52,16 +51,7 @@ impl ArchiveController {
         attempts: &mut HashMap<ShardUid, u32>,
     ) -> anyhow::Result<()> {
         let catalog = self.context.catalog.snapshot();
-        let mut all = schedule.round(&catalog, SystemClock.now());
-        let is_new = |due: &Due| due.question == Question::Archivable;
-        if all.iter().any(is_new) {
-            let levels = self.shards.feature_levels(&catalog).await;
-            if let Err(reason) = feature_level::require(FeatureLevel::ARCHIVES, &levels) {
-                debug!(%reason, "closed shards keep their replicas");
-                all.retain(|due| !is_new(due));
-            }
-        }
-
+        let all = schedule.round(&catalog, SystemClock.now());
         let mut questions = Vec::new();
         for due in &all {
             questions.push(async move { (due, self.ask(due).await) });

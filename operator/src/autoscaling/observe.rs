@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::pod_load::{NoReports, PodLoad, Response};
+use super::pod_load::{NoResponse, PodLoad, Response};
 use super::prometheus::Prometheus;
 use super::status::Sources;
 
@@ -96,7 +96,7 @@ impl Observer {
         for pod in newest_shards.into_keys() {
             let response = responses.remove(pod);
             if let Some(response) = &response {
-                self.record_response(pod, *response != Err(NoReports::NoResponse));
+                self.record_response(pod, response.is_ok());
             }
             let load = self.pods.entry(pod.clone()).or_default();
             load.update(samples.as_mut(), response, now);
@@ -128,11 +128,12 @@ impl Observer {
         Sources {
             has_prometheus: self.prometheus.is_some(),
             prometheus_failure: self.prometheus_failure(pods.iter().copied(), now),
-            pod_without_reports: pods
+            silent_pod: pods
                 .into_iter()
-                .filter_map(|(pod, load)| Some((pod, load.no_reports()?)))
-                .min_by_key(|(pod, _)| *pod)
-                .map(|(pod, reason)| (pod.clone(), reason)),
+                .filter(|(_, load)| load.is_silent())
+                .map(|(pod, _)| pod)
+                .min()
+                .cloned(),
         }
     }
 
@@ -148,7 +149,7 @@ impl Observer {
             let has_sketch = |pod: &&PodName| {
                 self.pods
                     .get(*pod)
-                    .is_some_and(|load| load.has_writes(shard.uid) && load.no_reports().is_none())
+                    .is_some_and(|load| load.has_writes(shard.uid) && !load.is_silent())
             };
             for pod in shard.pods.iter().filter(has_sketch) {
                 by_pod.entry(pod).or_default().push(shard.uid);
@@ -175,12 +176,8 @@ impl Observer {
     }
 
     async fn reports_of<'a>(&self, pod: &'a PodName) -> (&'a PodName, Response) {
-        let response = match self.call_with_timeout(pod, self.remote.reports(pod)).await {
-            Some(Some(reports)) => Ok(reports),
-            Some(None) => Err(NoReports::EarlierRelease),
-            None => Err(NoReports::NoResponse),
-        };
-        (pod, response)
+        let reports = self.call_with_timeout(pod, self.remote.reports(pod)).await;
+        (pod, reports.ok_or(NoResponse))
     }
 
     async fn call_with_timeout<T, E>(

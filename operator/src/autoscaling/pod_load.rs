@@ -2,7 +2,6 @@
 //!
 //! **Invariant:** a shard is idle on a pod only if a complete sample of that pod has no report of it.
 
-use std::fmt;
 use std::time::Duration;
 
 use anabranch_autoscale::Reading;
@@ -17,23 +16,11 @@ const FRESH_FOR: Duration = Duration::from_secs(10);
 /// Prometheus needs some time to discover and scrape a pod that has started.
 const GAP_TOLERATED_FOR: Duration = Duration::from_secs(30);
 
-/// Why a pod that was asked gave no reports.
+/// A pod was asked, and gave no reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NoReports {
-    NoResponse,
-    EarlierRelease,
-}
+pub(super) struct NoResponse;
 
-impl fmt::Display for NoReports {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NoResponse => "does not respond",
-            Self::EarlierRelease => "has an earlier release",
-        })
-    }
-}
-
-pub(super) type Response = Result<PodReports, NoReports>;
+pub(super) type Response = Result<PodReports, NoResponse>;
 
 #[derive(Debug, Clone, Copy)]
 struct OngoingGap {
@@ -47,7 +34,7 @@ pub(super) struct PodLoad {
     /// The value of the label `reporter` in the pod's series. The operator learns it only from the pod itself.
     reporter: Option<String>,
     sample: Option<PodSample>,
-    no_reports: Option<NoReports>,
+    is_silent: bool,
     /// What Prometheus lacks although the pod responds, and since when.
     gap: Option<OngoingGap>,
 }
@@ -79,13 +66,7 @@ impl PodLoad {
         response: Option<Response>,
         now: Timestamp,
     ) {
-        self.no_reports = response
-            .as_ref()
-            .and_then(|response| response.as_ref().err().copied());
-        if self.no_reports == Some(NoReports::EarlierRelease) {
-            self.reporter = None;
-        }
-
+        self.is_silent = matches!(response, Some(Err(NoResponse)));
         let own = response.and_then(Result::ok).map(|reports| {
             self.reporter = Some(reports.reporter);
             PodSample {
@@ -129,8 +110,9 @@ impl PodLoad {
         report.is_some_and(|report| report.peak > 0.0)
     }
 
-    pub(super) fn no_reports(&self) -> Option<NoReports> {
-        self.no_reports
+    /// Whether the pod was asked in the last round, and did not respond.
+    pub(super) fn is_silent(&self) -> bool {
+        self.is_silent
     }
 
     /// What Prometheus has lacked for longer than the start of a pod explains.
@@ -148,7 +130,7 @@ mod tests {
 
     const SHARD: ShardUid = ShardUid::from_bits(7);
     const OWN: &str = "shop/pool-0/01";
-    const SILENT: Option<Response> = Some(Err(NoReports::NoResponse));
+    const SILENT: Option<Response> = Some(Err(NoResponse));
 
     fn at(secs: u64) -> Timestamp {
         Timestamp::from_secs(1_700_000_000 + secs)
@@ -206,7 +188,6 @@ mod tests {
     #[test]
     fn the_newer_source_counts_and_without_one_the_load_is_unknown() {
         let older = scraped(OWN, 40, 1.0);
-        let earlier = Err(NoReports::EarlierRelease);
         for (mut samples, response, expected) in [
             (Some(scraped(OWN, 97, 1.0)), None, reading(97, 1.0)),
             (
@@ -214,8 +195,7 @@ mod tests {
                 Some(Ok(reports(2.0))),
                 reading(100, 2.0),
             ),
-            (Some(older.clone()), SILENT, reading(40, 1.0)),
-            (Some(older), Some(earlier), None),
+            (Some(older), SILENT, reading(40, 1.0)),
             (Some(Samples::new()), SILENT, None),
             (None, Some(Ok(reports(2.0))), reading(100, 2.0)),
             (None, SILENT, None),
@@ -250,7 +230,7 @@ mod tests {
         ] {
             let mut samples = scraped(if is_scraped { OWN } else { "other" }, secs, 1.0);
             let response = is_running.then(|| reports(1.0));
-            let response = response.ok_or(NoReports::NoResponse);
+            let response = response.ok_or(NoResponse);
             pod.update(Some(&mut samples), Some(response), at(secs));
             assert_eq!(pod.lasting_gap(at(secs)), gap, "at {secs}");
         }

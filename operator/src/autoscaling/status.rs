@@ -8,7 +8,6 @@ use anabranch_crds::data_stream::AutoscalingStatus;
 use anabranch_crds::schedule::ScheduleState;
 use anabranch_domain::{PodName, Timestamp};
 
-use super::pod_load::NoReports;
 use super::status_cache::StreamReport;
 
 /// The relative change of the load that updates the status. Each update is a write to the Kubernetes API.
@@ -19,8 +18,8 @@ const LOAD_CHANGE_MIN: f64 = 0.1;
 pub(super) struct Sources {
     pub has_prometheus: bool,
     pub prometheus_failure: Option<String>,
-    /// One of the pods that were asked and gave no reports, with the cause.
-    pub pod_without_reports: Option<(PodName, NoReports)>,
+    /// One of the pods that were asked and did not respond.
+    pub silent_pod: Option<PodName>,
 }
 
 /// `before` is the previous `status.autoscaling`, and `memory` the persisted history.
@@ -118,10 +117,10 @@ fn scaling_limited(decision: &ScalingDecision) -> ConditionUpdate {
 fn metrics(plan: &Plan, sources: &Sources) -> ConditionUpdate {
     let kind = ConditionType::MetricsAvailable;
     // Without a silent pod, only a new shard is unmeasured, and only until the next round.
-    let unknown = sources.pod_without_reports.as_ref().filter(|_| plan.unmeasured > 0).map(|(pod, cause)| {
+    let unknown = sources.silent_pod.as_ref().filter(|_| plan.unmeasured > 0).map(|pod| {
         let unknown = plan.unmeasured;
         let open = plan.open_shards;
-        format!("the load of {unknown} of {open} open shards is unknown, so no shards are merged: pod {pod} {cause}")
+        format!("the load of {unknown} of {open} open shards is unknown, so no shards are merged: pod {pod} does not respond")
     });
     let fallback = sources
         .prometheus_failure
@@ -195,8 +194,8 @@ mod tests {
 
     #[test]
     fn metrics_are_unavailable_if_prometheus_fails_or_a_silent_pod_hides_a_load() {
-        let silent = || Some(("p-1".parse().expect("a name"), NoReports::NoResponse));
-        for (unmeasured, failure, pod_without_reports, problem) in [
+        let silent = || Some("p-1".parse().expect("a name"));
+        for (unmeasured, failure, silent_pod, problem) in [
             (0, None, None, None),
             (1, None, None, None),
             (0, None, silent(), None),
@@ -210,7 +209,7 @@ mod tests {
             let sources = Sources {
                 has_prometheus: failure.is_some(),
                 prometheus_failure: failure.map(str::to_owned),
-                pod_without_reports,
+                silent_pod,
             };
             let condition = metrics(&plan, &sources);
             let is_available = condition.status == ConditionStatus::True;

@@ -146,6 +146,7 @@ impl Observer {
         self.now += Duration::from_secs(2);
         for pod in (0..3).map(pod) {
             let answer = Answer {
+                is_unsupported: false,
                 asked_at: self.now,
                 catalog_before: Arc::clone(&self.catalog_before),
                 report: self.pods.get(&pod).cloned().map(Arc::new),

@@ -10,7 +10,7 @@ use anabranch_domain::PodName;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::health::pods_with_replicas;
 use anabranch_process::{Clock as _, SystemClock};
-use anabranch_shard_api::{KnownAddresses, RemoteHealth, ShardPods};
+use anabranch_shard_api::{DescribeError, KnownAddresses, RemoteHealth, ShardPods};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, sleep_until, timeout_at};
@@ -171,6 +171,7 @@ impl HealthMonitor {
             asked_at,
             catalog_before,
             report: None,
+            is_unsupported: false,
             closed: BTreeSet::new(),
             awaiting: BTreeSet::new(),
         };
@@ -180,7 +181,8 @@ impl HealthMonitor {
                 answer.closed = of_pod.closed;
                 answer.awaiting = of_pod.awaiting;
             }
-            Err(failure) => debug!(%pod, failure, "pod is unreachable"),
+            Err(DescribeError::Unsupported(_)) => answer.is_unsupported = true,
+            Err(failure) => debug!(%pod, %failure, "pod is unreachable"),
         }
         (pod, answer)
     }

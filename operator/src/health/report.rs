@@ -19,6 +19,8 @@ pub struct HealthReport {
     pub pods: BTreeMap<PodName, Arc<PodReport>>,
     /// The pods that do not answer.
     pub unreachable: BTreeSet<PodName>,
+    /// Those of `unreachable` whose answers are rejected, because their release is not supported.
+    pub unsupported: BTreeSet<PodName>,
     /// The pods whose last answer reported an almost full disk, also if they have not answered since.
     pub low_disks: BTreeSet<PodName>,
     /// The links that have been broken for longer than a restarted pod takes to reconnect.

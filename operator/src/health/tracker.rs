@@ -33,6 +33,8 @@ pub(super) struct Answer {
     pub(super) catalog_before: Arc<Snapshot>,
     /// `None` if the pod did not answer.
     pub(super) report: Option<Arc<PodReport>>,
+    /// Whether the answer was rejected, because the release of the pod is not supported.
+    pub(super) is_unsupported: bool,
     /// The logs that are closed on the pod.
     pub(super) closed: BTreeSet<ShardUid>,
     /// The logs that are not activated on the pod.
@@ -234,6 +236,7 @@ impl Tracker {
             observed_since: now,
             pods: BTreeMap::new(),
             unreachable: BTreeSet::new(),
+            unsupported: BTreeSet::new(),
             low_disks: self.low_disks.clone(),
             broken_links: BTreeSet::new(),
             shards: BTreeMap::new(),
@@ -248,6 +251,9 @@ impl Tracker {
                 report.awaiting.extend(&answer.awaiting);
             } else {
                 report.unreachable.insert(pod.clone());
+            }
+            if answer.is_unsupported {
+                report.unsupported.insert(pod.clone());
             }
         }
         report

@@ -1,7 +1,7 @@
 //! Decides how the claims of a pool get the labels and annotations of the installation and the pool. It does no I/O.
 //!
-//! The claim template of the `StatefulSet` cannot have them. It is immutable, so after a rollback an operator of release
-//! 0.4 could never apply the set again. The operator therefore patches the claims. It also creates the missing ones,
+//! The claim template of the `StatefulSet` cannot have them. It is immutable, and they can change.
+//! The operator therefore patches the claims. It also creates the missing ones,
 //! because a policy that demands a label denies those of the `StatefulSet`.
 
 use anabranch_catalog_kube::CommonMetadata;

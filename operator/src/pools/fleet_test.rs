@@ -419,7 +419,7 @@ fn pods_without_a_node_offer_no_slots_and_leave_with_the_demand() {
 }
 
 #[test]
-fn children_that_an_earlier_release_has_assigned_to_pods_without_a_node_get_other_pods() {
+fn stored_children_that_are_assigned_to_pods_without_a_node_get_other_pods() {
     let mut fleet = Fleet::new(&[1; 3], SLOTS);
     fleet.grow(4, 3);
     fleet.schedule(5);

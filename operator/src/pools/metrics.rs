@@ -8,9 +8,9 @@ use prometheus::{
 use super::placement::MoveCause;
 use super::plan::Moves;
 
-/// The labels `pod_state` and `pod_is`, which is deprecated. Each series has both, so that no sum counts a replica twice.
-const LEAVING: [&str; 2] = ["leaving", "leaving"];
-const LOST: [&str; 2] = ["lost", "gone"];
+/// The values of the label `pod_state`.
+const LEAVING: &str = "leaving";
+const LOST: &str = "lost";
 
 #[derive(Debug, Clone)]
 pub struct PoolMetrics {
@@ -42,8 +42,8 @@ impl PoolMetrics {
             )?,
             displaced: register_int_gauge_vec_with_registry!(
                 "anabranch_operator_replicas_displaced",
-                "Replicas on pods that are being removed or are permanently lost. The label pod_is is deprecated: use pod_state",
-                &["pool", "pod_state", "pod_is"],
+                "Replicas on pods that are being removed or are permanently lost",
+                &["pool", "pod_state"],
                 registry
             )?,
         };
@@ -70,13 +70,13 @@ impl PoolMetrics {
             };
             self.moves.with_label_values(&[cause]).inc();
         }
-        for ([pod_state, pod_is], count) in [
+        for (pod_state, count) in [
             (LEAVING, moves.leaving_replicas),
             (LOST, moves.lost_replicas),
         ] {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
             self.displaced
-                .with_label_values(&[pool, pod_state, pod_is])
+                .with_label_values(&[pool, pod_state])
                 .set(count);
         }
     }
@@ -84,10 +84,8 @@ impl PoolMetrics {
     /// Removes the series of a deleted pool.
     pub(super) fn remove_pool(&self, pool: &str) {
         let _ = self.exposed.remove_label_values(&[pool]);
-        for [pod_state, pod_is] in [LEAVING, LOST] {
-            let _ = self
-                .displaced
-                .remove_label_values(&[pool, pod_state, pod_is]);
+        for pod_state in [LEAVING, LOST] {
+            let _ = self.displaced.remove_label_values(&[pool, pod_state]);
         }
     }
 }

@@ -33,7 +33,7 @@ impl Incarnation<'_> {
 
 /// Groups `logs`, which have the same stream name, oldest stream first. `origins` are the `Shard` objects with that name.
 ///
-/// Volumes of earlier releases do not name the stream's UID. But the first shards of a stream have one creation time, and
+/// A log without a catalog entry does not name the stream's UID. But the first shards of a stream have one creation time, and
 /// all its other shards are created before the next stream.
 pub(super) fn incarnations<'a>(
     logs: impl IntoIterator<Item = &'a StoredLog>,

@@ -256,7 +256,7 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
                 .filter(|log| newest.voters.contains(&log.holder));
             present.count() * 2 > newest.voters.len()
         }
-        // Release 0.1 does not store the pod of an only voter.
+        // A log of format 1 does not name the pod of an only voter.
         None => logs.iter().any(|log| !log.has_joined),
     };
 
@@ -352,7 +352,7 @@ fn link_parents(members: &mut Members<'_>) {
     }
 }
 
-/// Release 0.3 sets the creation time of a child again when it opens. Returns the shards for which that time is unknown.
+/// A child without a final creation time got another one when it opened. Returns the shards for which that time is unknown.
 fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> Vec<ShardId> {
     // The catalog opens siblings together, after the last of them is activated, and gives them one time.
     let operation = |shard: &Shard| shard.parent.unwrap_or(shard.id);

@@ -191,27 +191,6 @@ impl RecoveryController {
         if !silent.is_empty() && (objects.shards.is_empty() || found.is_none()) {
             return Ok(waiting());
         }
-        if let Some(pod) = volumes.older_pod() {
-            let known: HashSet<_> = objects.shards.iter().map(|shard| shard.uid).collect();
-            let is_known = volumes.logs_of(stream).all(|log| known.contains(&log.uid));
-            // Only the logs tell whether a split or merge is still running.
-            let open: HashSet<_> = objects
-                .shards
-                .iter()
-                .filter(|shard| !shard.status.is_closed())
-                .map(|shard| shard.id)
-                .collect();
-            let mut parents = objects.shards.iter().flat_map(Shard::parents);
-            let is_complete = !parents.any(|id| open.contains(&id));
-            let text = format!(
-                "the volumes have records of this stream: waiting until {pod} runs this release"
-            );
-            return Ok(if is_known && is_complete {
-                Start::Ready(None)
-            } else {
-                Start::Waiting(text)
-            });
-        }
 
         let Some(found) = found else {
             return Ok(Start::Ready(None));

@@ -125,7 +125,7 @@ impl RecoveryController {
 
         // A stream may run beside the records of an earlier stream with its name.
         let all_orphans = orphans(&volumes, &in_use, &origins);
-        for running in streams.iter().filter(|_| volumes.older_pod().is_none()) {
+        for running in streams {
             let name = running.object.name_any();
             let text = earlier_records(running, &all_orphans, &volumes, pools)
                 .or_else(|| late_claim(&restored, &name, running.name.as_str()));
@@ -281,7 +281,7 @@ impl RecoveryController {
             .cloned()
             .collect();
         volumes.extend(self.read_volumes(more).await);
-        if volumes.by_pod.is_empty() || volumes.older_pod().is_some() {
+        if volumes.by_pod.is_empty() {
             affected.clear();
         }
         Affected {
@@ -310,7 +310,7 @@ impl RecoveryController {
             let silent = pods.filter(|pod| !answered.contains_key(pod)).collect();
             return self.list_orphans(pool, &[], &silent).await;
         }
-        if volumes.by_pod.is_empty() || volumes.older_pod().is_some() {
+        if volumes.by_pod.is_empty() {
             return Ok(());
         }
 

@@ -156,7 +156,7 @@ impl History {
         }
     }
 
-    /// Three replicas of each shard. Without `has_entries`, as an earlier release has stored them.
+    /// Three replicas of each shard. Without `has_entries`, they lack the copy of the catalog.
     fn logs(&self, has_entries: bool) -> Vec<StoredLog> {
         let stream = self.stream();
         let log = |shard: &Shard, node| {
@@ -386,7 +386,7 @@ fn a_split_into_sixteen_comes_back_and_says_which_times_are_estimated() {
 }
 
 #[test]
-fn records_of_an_earlier_release_never_get_other_numbers_unasked() {
+fn records_without_catalog_entries_never_get_other_numbers_unasked() {
     let mut history = History::new(1, 1);
     history.toggle([MIDDLE]);
     let objects = history.objects();
@@ -436,7 +436,7 @@ fn slow_split(delay: Duration) -> (History, Vec<Shard>) {
     (history, backup)
 }
 
-/// The logs of [`slow_split`] as an earlier release has stored them. They do not show when it was finished.
+/// The logs of [`slow_split`] without catalog entries. They do not show when it was finished.
 fn logs_of_slow_split(history: &History, backup: &[Shard]) -> Vec<StoredLog> {
     let activated = backup[1].created.minus(Duration::from_millis(1));
     let mut logs = history.logs(false);
@@ -1011,7 +1011,6 @@ fn a_shard_is_unused_only_if_a_volume_knows_its_deletion_or_the_objects_explain_
         node: 1,
         logs,
         deleted: [deleted].into(),
-        is_manifest_only: false,
     };
     let mut volumes = Volumes::new([(replica(1).pod, volume)].into());
     let found = |volumes: &Volumes, objects: &[ShardOrigin], claims| {

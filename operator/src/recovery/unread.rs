@@ -88,7 +88,7 @@ impl Inventory {
     }
 
     /// The claims that have no list of streams of their own, and whose pool does not exist or has not read them yet.
-    /// They do not keep a stream from starting, because each deleted stream of an earlier release has left some.
+    /// They do not keep a stream from starting, because streams that were deleted long ago can have left some.
     pub(super) fn never_read(&self, has_answered: impl Fn(&PodName) -> bool) -> Vec<String> {
         let is_unread = |claim: &&PersistentVolumeClaim| {
             let pod = shard_pod_of(claim).filter(|pod| !has_answered(pod));

@@ -62,7 +62,6 @@ pub(super) fn unused(
             || !(is_drained || has_known_streams)
     };
     let are_objects_complete = volumes.errors.is_empty()
-        && volumes.older_pod().is_none()
         && volumes
             .logs()
             .all(|log| known.contains(&log.uid) || volumes.deleted.contains(&log.uid))

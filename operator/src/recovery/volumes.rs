@@ -65,12 +65,6 @@ impl Volumes {
         });
         Self::new(unused.collect())
     }
-
-    /// A pod with an earlier release, which cannot describe its logs.
-    pub(super) fn older_pod(&self) -> Option<&PodName> {
-        let older = self.by_pod.iter().find(|(_, logs)| logs.is_manifest_only);
-        older.map(|(pod, _)| pod)
-    }
 }
 
 /// The disks of the pods of `pool` that have answered.

@@ -62,6 +62,7 @@ pub(crate) fn rollout_pods(
                 pod.and_then(|pod| pod.spec.as_ref()),
                 set.spec.template.spec.as_ref(),
             ),
+            is_unsupported: health.unsupported.contains(&name),
             is_lost: is_lost(&name),
             is_spare: false,
             has_node: pod.is_some_and(|pod| {

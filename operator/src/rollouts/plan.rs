@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use anabranch_domain::PodName;
 use anabranch_domain::health::VoterState;
+use anabranch_shard_api::feature_level::UnsupportedRelease;
 
 /// The state of a pod according to Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +30,8 @@ pub(crate) struct RolloutPod {
     pub(crate) fault: Option<VoterState>,
     /// The pod requires TLS and the template has none, or the reverse. Gateways cannot reach such a pod either.
     pub(crate) is_incompatible: bool,
+    /// The pod is older than the previous release.
+    pub(crate) is_unsupported: bool,
     /// Its replicas are replaced on other pods.
     pub(crate) is_lost: bool,
     /// The pod has no data, and has not started in time.
@@ -94,6 +97,10 @@ pub(crate) fn next_step(
     is_in_progress: bool,
     is_health_current: bool,
 ) -> Step {
+    // A restart would put replicas of the two releases into one Raft group.
+    if let Some(pod) = pods.iter().find(|pod| pod.is_unsupported) {
+        return Step::Blocked(format!("pod {} {UnsupportedRelease}", pod.name));
+    }
     if !is_in_progress && !pods.iter().any(|pod| pod.is_outdated) {
         return Step::Complete;
     }

@@ -18,6 +18,7 @@ fn pods(descriptions: &[&str]) -> Vec<RolloutPod> {
             is_reachable: has("answering") || (state.is_none() && !has("silent")),
             fault: has("hanging").then_some(VoterState::DiskStalled),
             is_incompatible: has("plain"),
+            is_unsupported: has("unsupported"),
             is_lost: has("lost"),
             is_spare: has("spare"),
             has_node: !has("unscheduled") && !has("missing"),
@@ -38,6 +39,17 @@ fn restarted(descriptions: &[&str]) -> Option<u32> {
         Step::Complete => panic!("{descriptions:?} is not complete"),
         Step::Wait(_) | Step::AwaitCreation(_) | Step::Blocked(_) => None,
     }
+}
+
+#[test]
+fn a_pod_before_the_previous_release_blocks_the_rollout_by_name() {
+    let Step::Blocked(text) = step(&["old unready", "old silent unsupported", "new"]) else {
+        panic!("the rollout continues");
+    };
+    assert!(
+        text.starts_with("pod p-1 runs a release before 0.6.0: install"),
+        "{text}"
+    );
 }
 
 #[test]

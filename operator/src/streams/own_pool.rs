@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use super::controller::StreamController;
 
 const FIELD_MANAGER: &str = "anabranch-operator-streams";
-/// Helm sets this annotation on the pool of the chart. Earlier releases took over that pool if it had the stream's
-/// name.
+/// Helm sets this annotation on the pool of the chart. A stored pool can be both that one and the own pool of a stream
+/// with its name.
 pub const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Why the pool was not applied.

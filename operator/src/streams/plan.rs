@@ -215,7 +215,7 @@ mod tests {
         for (trigger, operations_done, before, after) in [
             ("SpecChanged", 0, None, None),
             ("SpecChanged", 1, None, Some(8)),
-            // Release 0.4 recorded the count at once.
+            // A stored status can have the count before the reshard has begun.
             ("SpecChanged", 0, Some(8), None),
             ("UpdateShardCount", 0, Some(1), None),
             ("WriteLoadHigh", 0, Some(8), Some(8)),

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anabranch_domain::ShardUid;
-use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_shard_api::proto::creation_request::Step;
 use anabranch_shard_api::{load_reports, messages, proto as pb};
 use bytes::Bytes;
@@ -74,13 +73,10 @@ impl Pod {
             pod: self.replica.pod.clone(),
             disk_used_bytes: used_bytes,
             disk_free_bytes: DISK_BYTES.saturating_sub(used_bytes),
-            feature_level: FeatureLevel::CURRENT.0,
+            feature_level: anabranch_shard_api::feature_level::CURRENT,
             ..pb::DescribeResponse::default()
         };
         for (uid, shard) in &self.logs {
-            if !request.only_shard.is_empty() && request.only_shard != shard.uid {
-                continue;
-            }
             response.shards.push(shard.clone());
             if request.with_replicas {
                 let outcome = Some(pb::facts_response::Outcome::Facts(groups[uid].facts()));

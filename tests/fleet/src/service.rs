@@ -26,15 +26,14 @@ pub(crate) struct PodService {
 impl PodService {
     pub(crate) async fn respond(self, request: Request) -> Result<Response, Infallible> {
         let uri = request.uri().clone();
-        // Like a pod of an earlier release, this one neither answers probes nor relays.
-        if let Some("anabranch.shard.v1.PathService" | "anabranch.shard.v1.Relay") =
-            uri.path().split('/').nth(1)
-        {
-            return Ok(Status::unimplemented(uri.path()).into_http());
+        // This pod relays no calls.
+        if uri.path().split('/').nth(1) == Some("anabranch.shard.v1.Relay") {
+            return Ok(Status::failed_precondition(uri.path()).into_http());
         }
         Ok(match uri.path().rsplit('/').next().unwrap_or_default() {
             // On the wire, a stream of one message is the same as a unary response.
             "Commands" => self.unary(request, commands).await,
+            "Probe" => self.unary(request, probe).await,
             "Describe" => self.unary(request, describe).await,
             "ListLogs" => {
                 self.unary(request, |fleet, pod, &()| {
@@ -93,6 +92,10 @@ fn commands(fleet: &mut Fleet, pod: &str, request: &pb::CommandsRequest) -> pb::
     pb::CommandsResponse {
         results: results.collect(),
     }
+}
+
+fn probe(_: &mut Fleet, _: &str, request: &pb::ProbeMessage) -> pb::ProbeMessage {
+    request.clone()
 }
 
 fn describe(fleet: &mut Fleet, pod: &str, request: &pb::DescribeRequest) -> pb::DescribeResponse {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use anabranch_catalog::InternalStream;
 use anabranch_domain::Backoff;
 use anabranch_domain::catalog::Stream;
-use anabranch_domain::feature_level::FeatureLevel;
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use anabranch_wire::{ApiError, ErrorKind};
@@ -86,16 +85,14 @@ pub(crate) async fn send_to_state(
     ))
 }
 
-/// The stream that replicates the tables. Creates it if it does not exist, once the pods of its pool understand it.
+/// The stream that replicates the tables. Creates it if it does not exist.
 async fn stream(services: &Services, deadline: Instant) -> Result<Arc<Stream>, StateError> {
     let tables = InternalStream {
         name: TABLES_STREAM,
         shard_count: 1,
-        level: FeatureLevel::REPLICATED_STATE,
     };
     let catalog = &*services.catalog;
-    let shards = &*services.shards;
-    let stream = tables.wait_or_create(catalog, shards, &*services.entropy, deadline);
+    let stream = tables.wait_or_create(catalog, &*services.entropy, deadline);
     stream.await
 }
 

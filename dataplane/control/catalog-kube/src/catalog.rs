@@ -143,12 +143,6 @@ impl Catalog for KubernetesCatalog {
     fn is_current(&self) -> bool {
         watch_objects::is_watching(&self.shared)
     }
-
-    /// Without a pool for new streams, each gets new pods.
-    fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
-        let pool = self.shared.config.new_streams.pool.as_deref();
-        pool.is_some_and(|pool| pod.stateful_set() == anabranch_crds::shard_pool::set_name(pool))
-    }
 }
 
 impl StatusSource for KubernetesCatalog {

@@ -82,7 +82,7 @@ impl ChannelPipes {
             Some(stored) if stored.spec == pipe.spec => {}
             Some(_) => {
                 let reason =
-                    "the definition of Pipe is that of an earlier release: upgrade the CRDs";
+                    "the definition of Pipe lacks fields that a channel needs: upgrade the CRDs";
                 return Err(PipeCatalogError::Rejected(reason.to_owned()));
             }
             None => return Ok(false),

@@ -167,8 +167,4 @@ impl Catalog for OperatorCatalog {
     fn is_current(&self) -> bool {
         self.reader.is_current()
     }
-
-    fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
-        self.reader.may_place_new_stream_on(pod)
-    }
 }

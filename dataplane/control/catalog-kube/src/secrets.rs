@@ -31,7 +31,7 @@ pub fn follow_secrets<'a>(
 ) -> BoxFuture<'a, ()> {
     Box::pin(async move {
         let api: kube::Api<Secret> = kube::Api::namespaced(client, namespace);
-        // Roles have their own value, because `kubectl anabranch` and earlier releases take every other Secret for a key.
+        // Roles have their own value, because `kubectl anabranch` takes every other Secret for a key.
         let config = Config::default().labels(&format!("{} in (true,role)", labels::CREDENTIALS));
         let emit = |all: &BTreeMap<_, _>| emit(all.clone().into_iter().collect());
         follow_all(api, config, "access keys", Secret::name_any, fields, emit).await;

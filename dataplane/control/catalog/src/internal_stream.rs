@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{CreateStream, Stream};
-use anabranch_domain::feature_level::{self, FeatureLevel};
 use anabranch_domain::{ShardUid, StreamUid};
 use anabranch_process::Entropy;
-use anabranch_shard_api::{ShardClient, StateError};
+use anabranch_shard_api::StateError;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
@@ -21,16 +20,13 @@ const CREATE_INTERVAL: Duration = Duration::from_millis(500);
 pub struct InternalStream {
     pub name: &'static str,
     pub shard_count: usize,
-    /// The feature level that the pods need to store the stream.
-    pub level: FeatureLevel,
 }
 
 impl InternalStream {
-    /// Returns the stream once it serves. Creates it if it does not exist, once the pods of its pool understand it.
+    /// Returns the stream once it serves. Creates it if it does not exist.
     pub async fn wait_or_create(
         self,
         catalog: &dyn Catalog,
-        shards: &dyn ShardClient,
         entropy: &dyn Entropy,
         deadline: Instant,
     ) -> Result<Arc<Stream>, StateError> {
@@ -42,22 +38,11 @@ impl InternalStream {
             if let Some(stream) = stream.filter(|it| it.is_serving()) {
                 return Ok(Arc::clone(stream));
             }
-            let mut level = Ok(());
             if stream.is_none() && catalog.is_current() {
-                let mut pods = shards.feature_levels(&snapshot).await;
-                pods.retain(|pod, _| catalog.may_place_new_stream_on(pod));
-                level = feature_level::require_of_pool(self.level, &pods);
-                if level.is_ok() {
-                    self.create(catalog, entropy).await?;
-                }
+                self.create(catalog, entropy).await?;
             }
             if Instant::now() >= deadline {
-                return Err(match level {
-                    Ok(()) => unavailable("their stream is still being created"),
-                    Err(reason) => {
-                        unavailable(&format!("their stream cannot be created yet: {reason}"))
-                    }
-                });
+                return Err(unavailable("their stream is still being created"));
             }
             let next_attempt = deadline.min(Instant::now() + CREATE_INTERVAL);
             // A change of the catalog may be the creation.

@@ -83,11 +83,6 @@ pub trait Catalog: Send + Sync + 'static {
     fn holds_back_reshard(&self, _stream: &StreamName) -> bool {
         false
     }
-
-    /// Whether a stream that is created through the API can get a replica on this existing pod.
-    fn may_place_new_stream_on(&self, _pod: &PodName) -> bool {
-        true
-    }
 }
 
 /// Why a change failed.

@@ -37,7 +37,6 @@
 //! | What goes to the bucket, and what leaves a volume? | [`tiering`] |
 //! | What does a restore point contain, and what may leave the bucket? | [`backup`] |
 //! | Does a shard accept writes, and may one of its pods stop? | [`health`] |
-//! | Do all pods understand a stored kind or a message? | [`feature_level`] |
 //! | Which sequence number does a record get? | [`sequence_number`], [`shard_state`] |
 //! | What identifies a shard, a stream or a queue? | [`shard_id`], [`ids`] |
 //! | How far ahead may a time be, and how long does a retry wait? | [`time`], [`Backoff`] |
@@ -47,7 +46,6 @@ pub mod backup;
 pub mod catalog;
 pub mod copy_mark;
 mod error_text;
-pub mod feature_level;
 pub mod hash_key;
 pub mod health;
 mod high_watermark;

@@ -58,7 +58,7 @@ impl LoadedPoint {
     pub fn unchecked_keys(&self) -> Option<String> {
         let stream = self.encrypted_stream().filter(|_| !self.are_keys_tracked)?;
         Some(format!(
-            "the backup may lack keys of the stream {stream}, because release 0.3 does not track them: run `anabranch backup verify`"
+            "the backup may lack keys of the stream {stream}, because its restore point does not list them: run `anabranch backup verify`"
         ))
     }
 

@@ -63,7 +63,7 @@ pub(crate) struct CatalogObject {
     /// The fingerprints of removed keys that records may still need.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub removed_keys: BTreeSet<String>,
-    /// The restore window of the writer. Release 0.3 does not store it.
+    /// The restore window of the writer. `None` in a catalog that does not track keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_millis: Option<u64>,
 }
@@ -73,7 +73,7 @@ pub(crate) struct CatalogObject {
 pub(crate) struct Deletions {
     pub shards: Vec<ShardUid>,
     /// Shards with chunks that nothing used before the round. They count as deleted only if the collector finds that again, so they
-    /// have a member that releases before 0.5 ignore.
+    /// have a member of their own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unused: BTreeSet<ShardUid>,
 }
@@ -331,7 +331,7 @@ pub async fn read_point(bucket: &Bucket, name: PointName) -> Result<Point, Backu
 }
 
 impl CatalogObject {
-    /// Whether `removed_keys` is complete. Release 0.3 does not track the keys of records, and is the only one that stores no window.
+    /// Whether `removed_keys` is complete. The writers that track the keys of records are those that store a window.
     pub(crate) const fn are_keys_tracked(&self) -> bool {
         self.window_millis.is_some()
     }

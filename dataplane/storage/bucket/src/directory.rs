@@ -209,7 +209,7 @@ fn create_folder(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Keeps other users from the objects of an earlier release. The umask of the process protects new ones.
+/// Keeps other users from objects that were stored with wider permissions. The umask of the process protects new ones.
 fn protect(root: &Path) {
     for folder in TOP_FOLDERS.map(|name| root.join(name)) {
         if let Err(error) = make_private(&folder) {

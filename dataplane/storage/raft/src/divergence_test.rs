@@ -40,7 +40,7 @@ async fn is_confirmed(group: &Group, request: AppendEntries) -> bool {
     matches!(answer, Ok(Appended::Done))
 }
 
-/// A snapshot through `last`. An earlier release sends no `firsts`.
+/// A snapshot through `last`.
 fn snapshot_at(group: &Group, firsts: &[Position], last: Position) -> InstallSnapshot {
     let snapshot = group.journal().with(LogState::snapshot).expect("loaded");
     InstallSnapshot {
@@ -58,7 +58,7 @@ async fn another_previous_entry_is_a_conflict_also_below_the_commit_index() {
     for (index, count) in [(5, 0), (5, 2), (5, 20), (9, 0), (9, 3)] {
         let group = committed_on(&FaultyStore::new()).await;
         let request = entries(SECOND, SECOND.at(index), count, SECOND.at(index + count));
-        assert_eq!(send(&group, request).await, Appended::Conflict(Some(index)));
+        assert_eq!(send(&group, request).await, Appended::Conflict(index));
         assert_eq!(group.journal().divergence(), Some(Divergence::At(index)));
         assert_eq!(last(&group), Some(FIRST.at(9)));
     }

@@ -28,7 +28,7 @@ pub(crate) struct LeaderHistory {
 }
 
 impl LeaderHistory {
-    /// Ignores `firsts` unless they lead up to `last`. They do not after an earlier release has trimmed the log.
+    /// Ignores `firsts` unless they lead up to `last`. A stored history can be missing, or older than the last trim.
     pub(crate) fn new(mut firsts: Vec<Position>, last: Position) -> Self {
         firsts.retain(|first| *first <= last);
         let ascends = firsts.is_sorted_by(|one, next| one < next && one.index < next.index);

@@ -160,7 +160,7 @@ async fn the_entries_of_two_leaders_in_one_term_are_told_apart() {
     // Also after a restart, which finds the leaders in the log.
     let group = follower(disk.clone());
     let answer = send(&group, entries(higher, higher.at(2), 1, start)).await;
-    assert!(matches!(answer, Appended::Conflict(Some(_))), "{answer:?}");
+    assert!(matches!(answer, Appended::Conflict(_)), "{answer:?}");
     let answer = send(&group, entries(higher, lower.at(1), 1, higher.at(2))).await;
     assert_eq!((answer, last(&group)), (Appended::Done, Some(higher.at(2))));
     let answer = send(&group, entries(lower, lower.at(1), 3, start)).await;

@@ -11,7 +11,6 @@
 //! ```
 //!
 //! A snapshot with a cold range has format 2: `2 ‖ start index u64 ‖ expired before u64 ‖ newest u64`, and then as format 1.
-//! An older release rejects it, and so does not take the records in the bucket for expired.
 //!
 //! The shard id is part of the checksum but not of the bytes, as in log entries.
 

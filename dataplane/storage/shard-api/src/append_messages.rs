@@ -1,7 +1,5 @@
 //! Converts the parts of a put to protobuf messages and back. Pure.
 
-pub mod earlier_releases;
-
 use std::time::Duration;
 
 use anabranch_domain::ShardUid;

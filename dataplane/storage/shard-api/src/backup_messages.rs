@@ -130,12 +130,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keys_of_a_pod_that_reports_none_are_incomplete() {
-        let end = end_from(Some(pb::ShardEnd::default())).expect("a valid end");
-        assert!(end.new_keys.is_incomplete);
-    }
-
-    #[test]
     fn a_report_keeps_the_new_keys_and_the_kind_of_each_error() {
         let new_keys = NewKeys {
             fingerprints: ["ab".to_owned()].into(),

@@ -32,14 +32,6 @@ pub(crate) fn part_to<'a>(
     }
 }
 
-/// Decodes the part of an append that has `record_count` records.
-pub(crate) fn part_from(part: &pb::CallPart, record_count: usize) -> Result<CallPart, Malformed> {
-    if part.indexes.len() != record_count {
-        return Err(Malformed("indexes"));
-    }
-    part_with(part, &part.indexes)
-}
-
 /// Decodes `part` with only some of its `indexes`.
 pub(crate) fn part_with(part: &pb::CallPart, indexes: &[u32]) -> Result<CallPart, Malformed> {
     let valid = |&index: &u32| {

@@ -44,14 +44,10 @@ impl GatewayReports {
         }
     }
 
-    /// Returns the reports for the response to `request`. A gateway of release 0.5 sends its own in there.
-    pub fn exchange(&self, request: &pb::DescribeRequest) -> Vec<pb::GatewayReport> {
-        if let Some(report) = &request.gateway {
-            self.keep(report);
-        }
+    /// The reports that have not expired.
+    pub fn all(&self) -> Vec<pb::GatewayReport> {
         let reports = self.current();
-        let requested = reports.values().filter(|_| request.with_replicas);
-        requested.map(|it| it.report.clone()).collect()
+        reports.values().map(|it| it.report.clone()).collect()
     }
 
     fn current(&self) -> MutexGuard<'_, BTreeMap<String, Received>> {
@@ -100,36 +96,32 @@ mod tests {
         }
     }
 
-    fn exchange(pod: &GatewayReports, report: Option<&GatewayReport>) -> Vec<GatewayReport> {
-        let request = pb::DescribeRequest {
-            gateway: report.map(report_to),
-            with_replicas: true,
-            ..pb::DescribeRequest::default()
-        };
-        pod.exchange(&request).iter().map(report_from).collect()
+    fn kept(pod: &GatewayReports) -> Vec<GatewayReport> {
+        pod.all().iter().map(report_from).collect()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_report_is_passed_on_until_it_is_withdrawn_or_expires() {
         let pod = GatewayReports::default();
-        exchange(&pod, Some(&faulty("a")));
-        exchange(&pod, Some(&faulty("b")));
-        assert_eq!(exchange(&pod, None), [faulty("a"), faulty("b")]);
+        pod.keep(&report_to(&faulty("a")));
+        pod.keep(&report_to(&faulty("b")));
+        assert_eq!(kept(&pod), [faulty("a"), faulty("b")]);
         let healthy = GatewayReport {
             name: "a".to_owned(),
             ..GatewayReport::default()
         };
-        assert_eq!(exchange(&pod, Some(&healthy)), [faulty("b")]);
+        pod.keep(&report_to(&healthy));
+        assert_eq!(kept(&pod), [faulty("b")]);
         tokio::time::advance(KEPT_FOR).await;
-        assert_eq!(exchange(&pod, None), []);
+        assert_eq!(kept(&pod), []);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_number_of_reports_is_bounded() {
         let pod = GatewayReports::default();
         for number in 0..=GATEWAYS_MAX {
-            exchange(&pod, Some(&faulty(&number.to_string())));
+            pod.keep(&report_to(&faulty(&number.to_string())));
         }
-        assert_eq!(exchange(&pod, None).len(), GATEWAYS_MAX);
+        assert_eq!(kept(&pod).len(), GATEWAYS_MAX);
     }
 }

@@ -28,16 +28,12 @@ pub struct PodReports {
 }
 
 impl PodReports {
-    /// `None` if the pod has an earlier release, which reports nothing.
-    pub(crate) fn of(response: pb::LoadsResponse) -> Result<Option<Self>, Malformed> {
-        if response.reporter.is_empty() {
-            return Ok(None);
-        }
+    pub(crate) fn of(response: pb::LoadsResponse) -> Result<Self, Malformed> {
         let reports = response.reports.iter().map(from_message);
-        Ok(Some(Self {
+        Ok(Self {
             by_shard: reports.collect::<Result<_, _>>()?,
             reporter: response.reporter,
-        }))
+        })
     }
 }
 

@@ -2,7 +2,6 @@
 //! invalid field.
 
 use anabranch_domain::load_sketch::LoadSketch;
-use anabranch_domain::shard_state::AppendToken;
 use anabranch_domain::{
     Bootstrap, HashKey, HashKeyRange, HighWatermark, InitialState, LoadCounts, LoadPeriod, PodName,
     Record, ReplicaId, ShardId, ShardPhase, ShardUid, StreamName, Timestamp, catalog, node_of_disk,
@@ -182,15 +181,6 @@ pub fn record_from(record: pb::Record) -> Result<Record, Malformed> {
         explicit_hash_key,
         data: record.data,
     })
-}
-
-pub fn token_to(token: AppendToken) -> bytes::Bytes {
-    token.to_bits().to_be_bytes().to_vec().into()
-}
-
-pub fn token_from(bytes: &[u8]) -> Result<AppendToken, Malformed> {
-    let bytes = bytes.try_into().map_err(|_| Malformed("token"))?;
-    Ok(AppendToken::from_bits(u128::from_be_bytes(bytes)))
 }
 
 pub fn position_to(from: ReadFrom) -> pb::Position {
@@ -407,7 +397,7 @@ pub fn read_error_to(error: &ReadError) -> pb::Refused {
         ReadError::Log(LogError::NotLeader { leader }) => not_leader(leader.as_ref()),
         error => pb::Refused {
             is_damage: error.is_damage(),
-            is_missing_key: Some(error.may_be_missing_key()),
+            is_missing_key: Some(error.is_missing_key()),
             ..refused(pb::refused::Reason::Failed, error)
         },
     }
@@ -416,10 +406,10 @@ pub fn read_error_to(error: &ReadError) -> pb::Refused {
 pub(crate) fn read_error_from(refused: pb::Refused) -> ReadError {
     if !refused.is_damage {
         ReadError::Unavailable(refused.text)
-    } else if refused.is_missing_key == Some(false) {
-        ReadError::Damaged(refused.text)
+    } else if refused.is_missing_key() {
+        ReadError::MissingKey(refused.text)
     } else {
-        ReadError::MissingKeyOrDamaged(refused.text)
+        ReadError::Damaged(refused.text)
     }
 }
 
@@ -497,22 +487,13 @@ mod tests {
     #[test]
     fn a_gateway_tells_a_missing_key_from_damage() {
         let refused = refusal_for(missing_key());
-        assert!(refused.is_damage, "gateways of release 0.3 read only this");
-        assert!(received(&refused).may_be_missing_key());
+        assert!(refused.is_damage);
+        assert!(received(&refused).is_missing_key());
 
         let damaged = received(&refusal_for(EntryFault::Record(0)));
-        assert!(damaged.is_damage() && !damaged.may_be_missing_key());
+        assert!(damaged.is_damage() && !damaged.is_missing_key());
 
         let gone = received(&read_error_to(&ReadError::Gone));
-        assert!(!gone.is_damage() && !gone.may_be_missing_key());
-    }
-
-    #[test]
-    fn damage_that_release_0_3_reports_may_be_a_missing_key() {
-        let error = received(&pb::Refused {
-            is_missing_key: None,
-            ..refusal_for(missing_key())
-        });
-        assert!(error.is_damage() && error.may_be_missing_key());
+        assert!(!gone.is_damage() && !gone.is_missing_key());
     }
 }

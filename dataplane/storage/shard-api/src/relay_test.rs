@@ -66,19 +66,15 @@ impl Wires {
                 CancellationToken::new(),
                 |_| {},
             );
-            wires.serve(&name, Some(relay));
+            wires.serve(&name, relay);
         }
         wires
     }
 
-    /// A pod without `relay` is of an earlier release.
-    fn serve(&self, name: &str, relay: Option<Relay>) {
+    fn serve(&self, name: &str, relay: Relay) {
         let (listener, mut accepted) = mpsc::unbounded_channel();
         self.listeners.lock().insert(name.to_owned(), listener);
-        let mut services = Routes::default();
-        if let Some(relay) = relay {
-            services = relay.add_to(services);
-        }
+        let services = relay.add_to(Routes::default());
         let incoming = stream::poll_fn(move |context| accepted.poll_recv(context));
         tokio::spawn(
             grpc::server()
@@ -302,19 +298,6 @@ async fn both_ends_close_an_idle_connection_that_is_dead() {
     assert_eq!(wires.open_ends.load(Relaxed), 2);
     sleep(Duration::from_secs(45)).await;
     assert_eq!(wires.open_ends.load(Relaxed), 0);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_pod_of_an_earlier_release_is_a_target_but_no_relay() {
-    let wires = Wires::with_pods(3);
-    wires.serve("p-1", None);
-    wires.set(GATEWAY, TARGET, Fault::DropsAll);
-    let pods = wires.gateway();
-    recovers(&pods).await;
-
-    wires.set(GATEWAY, "p-1", Fault::DropsAll);
-    let _ = pods.describe_pod(&pod("p-1")).await;
-    assert_eq!(pods.relayed_pods(), [pod(TARGET), pod("p-1")]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
-//! Pods of earlier releases understand the gRPC schemas of this one.
+//! Pods of the previous release understand the gRPC schemas of this one.
 //!
-//! Each folder in `released/` has the schemas of one release, without comments, and never changes. Only what is on the wire is
-//! compared: the paths of the calls, and the numbers and types of the fields that they reach. Other names may change.
+//! `released/` has the schemas of that release, without comments. Only what is on the wire is compared: the paths of the calls, and
+//! the numbers and types of the fields that they reach. Other names may change.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,6 +19,22 @@ const SCHEMAS: [(&str, &str); 5] = [
     ("archive.proto", "proto"),
     ("backup.proto", "proto"),
     ("path.proto", "proto"),
+];
+
+/// What the previous release declares, but neither sends to a pod of its own feature level nor expects from one.
+const UNUSED: [&str; 12] = [
+    "DescribeRequest.gateway",
+    "DescribeRequest.only_shard",
+    "HighWatermarkRequest.past",
+    "HighWatermarkRequest.wait_ms",
+    "LocateRequest.horizon_ms",
+    "ReadRequest.horizon_ms",
+    "ShardService.Activate",
+    "ShardService.Append",
+    "ShardService.Appends",
+    "ShardService.Close",
+    "ShardService.Create",
+    "UnreadRequest.horizon_ms",
 ];
 
 fn compile(folder: &Path, schema: &str) -> DescriptorPool {
@@ -100,30 +116,23 @@ fn layout(field: &FieldDescriptor, released: &MessageDescriptor) -> (bool, bool,
 
 #[test]
 fn released_calls_and_fields_remain() {
-    let releases = fs::read_dir("tests/released").expect("the released schemas");
-    let releases: Vec<_> = releases.map(|it| it.expect("readable").path()).collect();
-    assert!(!releases.is_empty());
-    for release in releases {
-        for file in fs::read_dir(&release).expect("a folder") {
-            let name = file.expect("readable").file_name();
-            let known = SCHEMAS.into_iter().find(|(schema, _)| name == *schema);
-            let (schema, folder) = known.expect("each released schema is in SCHEMAS");
-            let changes = breaking_changes(
-                &compile(&release, schema),
-                &compile(Path::new(folder), schema),
-            );
-            assert!(
-                changes.is_empty(),
-                "pods of {} need {changes:?}",
-                release.display()
-            );
-        }
+    let mut changes = BTreeSet::new();
+    for file in fs::read_dir("tests/released").expect("the released schemas") {
+        let name = file.expect("readable").file_name();
+        let known = SCHEMAS.into_iter().find(|(schema, _)| name == *schema);
+        let (schema, folder) = known.expect("each released schema is in SCHEMAS");
+        changes.extend(breaking_changes(
+            &compile(Path::new("tests/released"), schema),
+            &compile(Path::new(folder), schema),
+        ));
     }
+    let unused = UNUSED.map(|name| format!("anabranch.shard.v1.{name}"));
+    assert_eq!(changes, BTreeSet::from(unused));
 }
 
 #[test]
 fn only_changes_on_the_wire_break() {
-    let released = Path::new("tests/released/743f1a3");
+    let released = Path::new("tests/released");
     let text = fs::read_to_string(released.join("shard.proto")).expect("readable");
     let released = compile(released, "shard.proto");
     for (old, new, expected) in [
@@ -139,9 +148,9 @@ fn only_changes_on_the_wire_break() {
             Some("DescribeResponse.disk_uid"),
         ),
         (
-            "fixed64 node = 1;",
-            "uint64 node = 1;",
-            Some("Replica.node"),
+            "fixed64 uid_high = 1;",
+            "uint64 uid_high = 1;",
+            Some("ShardAppend.uid_high"),
         ),
         (
             "repeated Shard shards = 3;",
@@ -149,16 +158,16 @@ fn only_changes_on_the_wire_break() {
             Some("DescribeResponse.shards"),
         ),
         (
-            "optional uint64 past = 2;",
-            "uint64 past = 2;",
-            Some("HighWatermarkRequest.past"),
+            "optional fixed64 leadership = 3;",
+            "fixed64 leadership = 3;",
+            Some("Appended.leadership"),
         ),
         ("CURRENT = 2;", "", Some("CURRENT")),
-        ("rpc Close(", "rpc Seal(", Some("ShardService.Close")),
+        ("rpc Read(", "rpc Get(", Some("ShardService.Read")),
         (
-            "(stream AppendCalls)",
-            "(AppendCalls)",
-            Some("ShardService.Appends"),
+            "(stream FeedRequests)",
+            "(FeedRequests)",
+            Some("ShardService.Feed"),
         ),
     ] {
         assert!(text.contains(old), "{old}");

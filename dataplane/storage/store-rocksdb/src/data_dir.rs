@@ -55,7 +55,7 @@ impl Format {
     fn text(self) -> String {
         match self {
             Self::One => "1".to_owned(),
-            // Not a number, so that earlier releases refuse the directory. They would take a missing `rocks/` for a new store.
+            // Not a number, so that a release of format 1 rejects the directory. It would take a missing `rocks/` for a new store.
             Self::Switching => "1 to 2".to_owned(),
             Self::Current => FORMAT.to_string(),
         }

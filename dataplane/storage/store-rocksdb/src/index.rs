@@ -10,7 +10,7 @@
 //!            "position": the same when the store last started a flush. RocksDB also flushes by itself, after a full disk
 //!            "ranges": the first and the last entry of each shard at "position"
 //!            number of a full segment u64: which entries it has
-//!            "gaps" ‖ number of a full segment u64: how scattered they are, u64. Releases up to 0.4 do not write it
+//!            "gaps" ‖ number of a full segment u64: how scattered they are, u64. It may be missing
 //! ```
 //!
 //! The index has the version of the data directory. A value of another length stops the start. Other keys are kept.
@@ -507,7 +507,7 @@ fn contents(database: &Database, end: u64) -> Result<Contents, StoreError> {
         {
             failure = Some(unknown(&format!("the summary of segment {number}"), value));
         }
-        // These keys come after all summaries. One that release 0.4 has left behind counts as an unused segment, and is deleted.
+        // These keys come after all summaries. One without a summary counts as an unused segment, and is deleted.
         if let Some(number) = key.strip_prefix(GAPS).and_then(segment)
             && let Some(gaps) = decode(value)
         {

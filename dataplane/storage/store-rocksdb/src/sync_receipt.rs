@@ -10,7 +10,7 @@
 //! accepts one after the sync, the journal was still running during it.
 //!
 //! **The position tells a log that has lost its end from one that ends there.** The file is not synced itself, so it may be behind
-//! the log, but never ahead of it. Releases up to 0.3 neither read nor change the content.
+//! the log, but never ahead of it.
 
 use std::fs::File;
 use std::io::{self, Read as _};

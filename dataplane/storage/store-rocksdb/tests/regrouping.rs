@@ -113,7 +113,7 @@ fn an_idle_store_regroups_one_old_segment_after_the_other() {
 }
 
 #[test]
-fn segments_of_earlier_releases_are_regrouped_and_damage_stays_with_its_entry() {
+fn segments_without_a_count_of_gaps_are_regrouped_and_damage_stays_with_its_entry() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let store = open(dir.path()).expect("opens");
     interleave(&store, 0..100);

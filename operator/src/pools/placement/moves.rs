@@ -146,7 +146,7 @@ impl Planner<'_> {
             });
         }
 
-        // Release 0.4 assigned replicas to pods that had never run. Their slots may never exist.
+        // A stored shard can have replicas on pods that have never run. Their slots may never exist.
         let is_absent = |index: &usize| pool.candidates[*index].health == PodHealth::Absent;
         let may_overcommit = self.has_enough_slots || gone.iter().any(is_absent);
         let is_allowed =

@@ -28,7 +28,7 @@ pub(super) async fn check(
     let is_lost = match find_created_shard(services, stream, &shard, None, account.as_str()).await {
         Ok(found) => match lacks_record(services, &found, number, input.checksum).await {
             Ok(is_lost) => is_lost,
-            Err(error) if error.is_damage() && !error.may_be_missing_key() => true,
+            Err(error) if error.is_damage() && !error.is_missing_key() => true,
             Err(error) => {
                 let message = format!("The record cannot be read: {error}. Try again.");
                 return Err(ApiError::new(ErrorKind::ServiceUnavailable, message));

@@ -2,13 +2,11 @@
 //!
 //! Notes the end of each open shard in the catalog, and waits until the shards begin there.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{
     Purge, PurgeEnd, PurgeStream, Shard, ShardStatus, Stream, StreamStatus,
 };
-use anabranch_domain::feature_level::{FeatureLevel, require_of_pool};
 use anabranch_domain::{ShardId, ShardPhase};
 use anabranch_shard_api::ReadFrom;
 use anabranch_wire::{ApiError, ErrorKind};
@@ -61,12 +59,6 @@ async fn plan(services: &Services, stream: &Stream) -> Result<Purge, ApiError> {
     if stream.status != StreamStatus::Active || is_resharding {
         return Err(not_active(stream));
     }
-    let shards = stream.shards.values();
-    let pods: BTreeSet<_> = shards.flat_map(|shard| &shard.replicas).collect();
-    let mut levels = services.shards.feature_levels(&services.snapshot()).await;
-    levels.retain(|pod, _| pods.contains(pod));
-    require_of_pool(FeatureLevel::PURGES, &levels)
-        .map_err(|reason| not_begun(&reason.to_string()))?;
 
     let open = stream.shards.values().filter(|it| !it.status.is_closed());
     let lookups: Vec<_> = open

@@ -102,7 +102,7 @@ async fn read_stage(shared: &Shared, stream: &StreamName) -> kube::Result<Stage>
     let named = ListParams::default().fields(&format!("spec.streamName={stream}"));
     let others = match api.list(&named).await {
         Ok(list) => list.items,
-        // Kubernetes 1.30 and the CRDs up to release 0.4 cannot select by this field.
+        // Kubernetes 1.30 cannot select by this field.
         Err(kube::Error::Api(status)) if status.code == 400 => Vec::new(),
         Err(failure) => return Err(failure),
     };

@@ -126,7 +126,7 @@ impl Streams {
         ignore_conflict(self.shared.execute(planned()).await)
     }
 
-    /// Writes the deletion policy in effect to the spec, where users, backups and operators of release 0.4 look for it.
+    /// Writes the deletion policy in effect to the spec, where users and backups look for it.
     pub async fn correct_deletion_policy(&self, object: &DataStream) -> Result<(), CatalogError> {
         let policy = deletion_policy(object);
         if policy == object.spec.deletion_policy {

@@ -294,7 +294,7 @@ impl HandoverCatalog {
     }
 }
 
-/// Whether only the pods can tell what replaces the closed shard `id`. An operator of release 0.3 opens its children itself.
+/// Whether only the pods can tell what replaces the closed shard `id`. The operator itself opens a child without a final creation time.
 fn lacks_children(stream: &Stream, id: ShardId) -> bool {
     let is_routable = stream
         .shards
@@ -362,9 +362,5 @@ impl Catalog for HandoverCatalog {
 
     fn holds_back_reshard(&self, stream: &StreamName) -> bool {
         self.stored.holds_back_reshard(stream)
-    }
-
-    fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
-        self.stored.may_place_new_stream_on(pod)
     }
 }

@@ -211,7 +211,7 @@ impl Objects {
         })
     }
 
-    /// A loop that an earlier release has stored does not keep other pipes from being applied.
+    /// A loop among the stored pipes does not keep other pipes from being applied.
     fn check_loops(&self, applied: &[Applied]) -> Result<(), PipeCatalogError> {
         let names: BTreeSet<_> = applied.iter().map(|it| &it.name).collect();
         let objects = self.list().into_iter();

@@ -9,7 +9,7 @@ use crate::tiering::Archive;
 use crate::{HashKeyRange, PodName, SequenceNumber, ShardId, ShardUid, Timestamp};
 
 /// This millisecond is added to a child's creation time as a flag: the time will not change when the child opens. Sequence
-/// numbers contain only the seconds. All formats store milliseconds, and earlier releases give children whole seconds (ADR 35).
+/// numbers contain only the seconds. All formats store milliseconds, and a stored child without the flag has whole seconds (ADR 35).
 pub(super) const FINAL_TIME_FRACTION: Duration = Duration::from_millis(1);
 
 /// Whether a shard accepts puts.
@@ -83,7 +83,7 @@ impl Shard {
     }
 
     /// Whether this is a child that keeps its creation time when it opens. It can then take records before the catalog
-    /// shows it as open. False on a single server, and for the children of an operator of release 0.3.
+    /// shows it as open. False on a single server, and for a stored child without the flag.
     pub fn has_final_creation_time(&self) -> bool {
         self.parent.is_some() && Self::is_final_time_of_child(self.created)
     }

@@ -16,13 +16,13 @@ pub struct PodReport {
     pub is_unwritable: bool,
     /// Whether a write to the disk has neither completed nor failed for seconds.
     pub is_disk_stalled: bool,
-    /// The other voters of its shards with which this pod completes no work. Earlier releases report none.
+    /// The other voters of its shards with which this pod completes no work.
     pub silent_peers: BTreeSet<PodName>,
     /// Every log on the disk. `None` for one that the pod cannot read, or has not read yet.
     pub replicas: BTreeMap<ShardUid, Option<ReplicaReport>>,
     /// The logs that the pod has not read since its start.
     pub loading: BTreeSet<ShardUid>,
-    /// The key IDs with which the pod can encrypt. `None` if it has a default key, or is of an earlier release.
+    /// The key IDs with which the pod can encrypt. `None` if it has a default key.
     pub key_ids: Option<Vec<String>>,
     /// What gateways with a fault have recently told this pod.
     pub gateways: Vec<GatewayReport>,

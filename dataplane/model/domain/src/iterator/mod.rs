@@ -18,14 +18,14 @@ use thiserror::Error;
 
 use crate::{SequenceNumber, ShardId, ShardUid, StreamName, StreamUid, Timestamp};
 
-/// The format in a cluster, where gateways of an earlier release may read it.
+/// The format in a cluster.
 const VERSION: u8 = 1;
 const VERSION_WITH_ISSUER: u8 = 2;
 
 /// The position of the next record to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// The first record with this sequence number or a greater one. Only earlier releases issue this variant and `AfterSequence`.
+    /// The first record with this sequence number or a greater one. This variant and `AfterSequence` are only decoded, never issued.
     AtSequence(SequenceNumber),
     /// The first record with a greater sequence number.
     AfterSequence(SequenceNumber),

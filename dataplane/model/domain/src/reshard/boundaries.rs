@@ -72,7 +72,7 @@ struct MergeRank {
 ///
 /// The parts of a future shard are the leaves of a binary tree. The boundary at position `p` is on the level of the
 /// trailing zeros of `p`. A part that a split must create first is a generation late, and takes two aligned positions.
-/// The position decides between equal levels, which only meet after an earlier release has merged in another order.
+/// The position decides between equal levels, which only meet in a stored reshard that has merged in another order.
 fn merge_ranks(
     shards: &[(HashKeyRange, ShardId)],
     added: &[HashKey],
@@ -235,7 +235,7 @@ mod tests {
         }
 
         #[test]
-        fn it_completes_what_an_earlier_release_began_in_another_order(
+        fn it_completes_a_reshard_that_began_in_another_order(
             count in 1_u32..20,
             added in prop::collection::btree_set(any::<u128>(), 0..60),
             kept in prop::collection::vec(0_u8..4, 20),

@@ -39,7 +39,7 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
             }
         }
         &ReshardKind::Uniform { target } => {
-            // Earlier releases did not validate the target. If it is out of range, no further operation starts.
+            // A stored target may never have been validated. If it is out of range, no further operation starts.
             let Some(target) =
                 NonZeroU32::new(target).filter(|target| target.get() <= OPEN_SHARDS_MAX)
             else {

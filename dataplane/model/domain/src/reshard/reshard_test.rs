@@ -74,7 +74,7 @@ impl Simulation {
         self.catalog.apply(change).unwrap();
     }
 
-    /// Those of all running operations, as an earlier release executes them. A batch is a part of them.
+    /// Those of all running operations. A batch is a part of them.
     fn steps(&self) -> Vec<Action> {
         let stream = self.catalog.stream("s");
         let Some(reshard) = stream.running_reshard() else {

@@ -50,7 +50,7 @@ pub enum Relation {
     Same,
     /// It is a continuation number of the record.
     Continues,
-    /// Its time is later. It is a continuation number with the time of its event, as earlier releases issued them, if it
+    /// Its time is later. It is a continuation number with the time of its event, as a stored checkpoint can have it, if it
     /// [can precede](SequenceNumber::can_precede) the next record.
     Later,
     /// It is older than the record, so it was issued for another one: before a restore, or by another stream.

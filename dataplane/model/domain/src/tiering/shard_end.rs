@@ -37,7 +37,7 @@ pub struct ShardEnd {
     pub new_keys: NewKeys,
 }
 
-/// The encryption keys of the entries that a log has added since the last restore point. Release 0.3 reports none.
+/// The encryption keys of the entries that a log has added since the last restore point.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NewKeys {
     pub fingerprints: BTreeSet<String>,

@@ -4,8 +4,6 @@
 //! key     CatalogKey::Installation("diverged/" ‖ shard uid)
 //! value   log index (8), or empty for a difference in content
 //! ```
-//!
-//! It is not among the Raft values of the shard, because earlier releases refuse an unknown one.
 
 use anabranch_domain::ShardUid;
 use anabranch_store::keys::CatalogKey;

@@ -151,11 +151,6 @@ async fn send_snapshot(
     let catch_up = replica.upgrade()?.catch_up.clone();
     let shard = catch_up.journal.shard();
     let snapshot = catch_up.snapshot().await?;
-    // A pod may come back with an earlier release that cannot install a cold range, despite the operator's version check. Such a
-    // replica gets no snapshot and stays behind.
-    if snapshot.cold.is_some() && !link.knows_cold_ranges() {
-        return None;
-    }
     let history = catch_up.history(snapshot.position?).await?;
     let install = messages::snapshot_to_proto(shard, vote, &snapshot, &history);
     let Answer::Installed(vote) =

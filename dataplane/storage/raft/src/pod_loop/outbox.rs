@@ -163,9 +163,7 @@ fn report_commit_indexes(leaders: &[Leader], answer: Option<Answer>) {
                 .filter_map(|offset| leaders.get(*offset as usize))
                 .for_each(send_alone);
         }
-        // Releases up to 0.5 do not know the list.
-        Some(_) => leaders.iter().for_each(send_alone),
-        None => {
+        _ => {
             for Leader { replica, session } in leaders {
                 report(replica, |replica| {
                     replica.on_unreachable(*session);

@@ -73,7 +73,7 @@ impl Replica {
         }
         Ok(match self.compare(&request)? {
             Comparison::Agrees => Ok(self.append_compared(request)?),
-            Comparison::DiffersEarlier(index) => Ok(Appended::Conflict(Some(index))),
+            Comparison::DiffersEarlier(index) => Ok(Appended::Conflict(index)),
             Comparison::Differs(difference) => Err(difference),
         })
     }
@@ -110,7 +110,7 @@ impl Replica {
         let answer = self.answer(MessageType::MsgAppend, leader, message)?;
         self.raise_vote(Vote::for_leader(leader));
         if answer.reject {
-            return Ok(Appended::Conflict(Some(answer.reject_hint)));
+            return Ok(Appended::Conflict(answer.reject_hint));
         }
         if let Some(first) = self.raft.raft_log.unstable_entries().first() {
             let kept = first.index - 1;

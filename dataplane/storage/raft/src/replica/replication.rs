@@ -73,7 +73,7 @@ struct Follower {
     is_commit_index_queued: bool,
     /// As of the follower's last answer.
     readers: Readers,
-    /// How far the next probe goes back after a conflict. Doubles, because a pod of release 0.2 does not say where its log ends.
+    /// How far the next probe goes back after a conflict. Doubles, because a follower's hint does not skip its entries of older terms.
     step_back: u64,
     is_fetching: bool,
     /// Set between two reads from disk.
@@ -229,11 +229,7 @@ impl Replica {
             return;
         };
         let log = self.raft.store();
-        let mut committed = self.raft.raft_log.committed;
-        if count == 0 && previous_end < committed {
-            // A joining replica of release 0.2 that has more entries would wait to apply them, and fail the probe.
-            committed = 0;
-        }
+        let committed = self.raft.raft_log.committed;
         let previous = log.position(previous_end);
         let mut request = messages::append_to_proto(leader, previous, log.position(committed));
         if count > 0 {
@@ -400,7 +396,7 @@ impl Replica {
     }
 
     /// The follower lacks the entry before those that were sent. `hint`: it has none of this leader's after that end.
-    fn on_conflict(&mut self, sent: Sent, hint: Option<u64>) {
+    fn on_conflict(&mut self, sent: Sent, hint: u64) {
         let node = sent.session.node;
         let start = self.log().start;
         let Some(follower) = self.followers.renew(sent.session) else {
@@ -419,7 +415,7 @@ impl Replica {
                 progress.matched = 0;
             }
             progress.become_probe();
-            let end = hint.map_or(guess, |hint| hint.min(guess));
+            let end = hint.min(guess);
             progress.next_idx = progress.next_idx.max(end + 1);
             self.raft.send_append(node);
         }

@@ -183,11 +183,6 @@ impl Health {
         Some(told.plus(now.saturating_duration_since(self.status_at)))
     }
 
-    /// False until the pod has sent its status.
-    pub(super) fn knows_cold_ranges(&self) -> bool {
-        self.status.as_ref().is_some_and(|it| it.knows_cold_ranges)
-    }
-
     /// Whether the pod has reported that it cannot read its log of `shard`.
     pub(super) fn cannot_read(&self, shard: ShardUid) -> bool {
         let shard = shard.to_bytes();
@@ -209,21 +204,6 @@ mod tests {
             gives_way,
             unreadable: Vec::new(),
             ..pb::PodStatus::default()
-        }
-    }
-
-    #[tokio::test]
-    async fn a_pod_knows_cold_ranges_until_it_returns_with_an_earlier_release() {
-        let now = Instant::now();
-        let mut health = Health::unknown(now);
-        assert!(!health.knows_cold_ranges(), "no message yet");
-        for knows_cold_ranges in [false, true, false] {
-            let status = pb::PodStatus {
-                knows_cold_ranges,
-                ..status(7, false)
-            };
-            health.record_message(Some(status), now);
-            assert_eq!(health.knows_cold_ranges(), knows_cold_ranges);
         }
     }
 

@@ -62,12 +62,6 @@ impl Link {
         peers.is_some_and(|peers| peers.look(&self.pod, takes))
     }
 
-    /// Whether the pod has said that it can install a snapshot with a cold range.
-    pub fn knows_cold_ranges(&self) -> bool {
-        let peers = self.peers.upgrade();
-        peers.is_some_and(|peers| peers.look(&self.pod, Health::knows_cold_ranges))
-    }
-
     /// Sends a request and waits for its answer. Requests arrive in the order in which the returned futures are first
     /// polled.
     pub async fn call(&self, request: pb::Request) -> Result<Answer, PeerError> {

@@ -188,8 +188,8 @@ fn entry_from_proto(shard: ShardUid, entry: pb::Entry) -> Result<SentEntry, Malf
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Appended {
     Done,
-    /// The log lacks the previous entry. At most this many of its entries are the leader's. Release 0.2 sends no number.
-    Conflict(Option<u64>),
+    /// The log lacks the previous entry. At most this many of its entries are the leader's.
+    Conflict(u64),
     HigherVote(Vote),
 }
 
@@ -214,7 +214,7 @@ impl Appended {
     pub(crate) fn to_proto(self, readers: Readers) -> pb::Appended {
         let (outcome, vote, common_entries_max) = match self {
             Self::Done => (Outcome::Done, None, None),
-            Self::Conflict(common) => (Outcome::Conflict, None, common),
+            Self::Conflict(common) => (Outcome::Conflict, None, Some(common)),
             Self::HigherVote(vote) => (Outcome::HigherVote, Some(vote_to_proto(vote)), None),
         };
         pb::Appended {
@@ -229,7 +229,12 @@ impl Appended {
     pub(crate) fn from_proto(answer: &pb::Appended) -> Result<Self, Malformed> {
         match Outcome::try_from(answer.outcome) {
             Ok(Outcome::Done) => Ok(Self::Done),
-            Ok(Outcome::Conflict) => Ok(Self::Conflict(answer.common_entries_max)),
+            Ok(Outcome::Conflict) => {
+                let common = answer.common_entries_max;
+                common
+                    .map(Self::Conflict)
+                    .ok_or(Malformed("common_entries_max"))
+            }
             Ok(Outcome::HigherVote) => vote_from_proto(answer.vote).map(Self::HigherVote),
             Ok(Outcome::Partial) | Err(_) => Err(Malformed("outcome")),
         }

@@ -429,7 +429,7 @@ mod tests {
         let link = Arc::downgrade(&peers.link(&former));
         for _ in 0..8 {
             peers.watch(&shared);
-            // A pod of release 0.5 goes on pinging.
+            // That pod still asks about this one.
             let status = pb::PodStatus {
                 node: 9,
                 ..pb::PodStatus::default()

@@ -247,8 +247,7 @@ impl Receiver<'_> {
     /// A leader that transfers its leadership. Returns the reason for a refusal; empty if this replica campaigns.
     pub(crate) async fn transfer_leader(self, request: Transfer) -> Result<&'static str, LogError> {
         if request.to != self.0.settings.node {
-            // A leader of release 0.2 sends the transfer request to all its followers, and only the target acts on it.
-            return Ok("");
+            return Ok("the request is for another replica");
         }
         let replica = self.replica().await?;
         if self.0.is_joining() {

@@ -5,7 +5,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
-use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::health::GatewayReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
@@ -142,9 +141,6 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
 
     /// The distribution of the shard's load over hash keys. `None` if it had no writes lately.
     async fn load_sketch(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch>;
-
-    /// Asks every shard pod of the cluster for its feature level. Empty on a single server.
-    async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels;
 
     /// What is wrong with the processes that store the records of `catalog`, and with their shards.
     async fn server_problems(&self, catalog: &Snapshot) -> Vec<crate::ServerProblem>;

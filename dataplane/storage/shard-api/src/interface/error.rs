@@ -93,10 +93,9 @@ pub enum ReadError {
     /// The shard's pod has found that stored bytes are corrupt.
     #[error("{0}")]
     Damaged(String),
-    /// The shard's pod lacks the encryption key of the records, or is of release 0.3, which reports that in the same way as
-    /// damage.
+    /// The shard's pod lacks the encryption key of the records.
     #[error("{0}")]
-    MissingKeyOrDamaged(String),
+    MissingKey(String),
 }
 
 impl ReadError {
@@ -104,16 +103,16 @@ impl ReadError {
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Log(error) => error.is_damage(),
-            Self::Damaged(_) | Self::MissingKeyOrDamaged(_) => true,
+            Self::Damaged(_) | Self::MissingKey(_) => true,
             Self::Throttled | Self::Gone | Self::Unavailable(_) => false,
         }
     }
 
-    /// Whether the records may be intact, and only lack their encryption key. [`Self::is_damage`] includes this case.
-    pub fn may_be_missing_key(&self) -> bool {
+    /// Whether the records are intact, and only lack their encryption key. [`Self::is_damage`] includes this case.
+    pub fn is_missing_key(&self) -> bool {
         match self {
             Self::Log(LogError::Entry(entry)) => matches!(entry.fault, EntryFault::MissingKey(_)),
-            other => matches!(other, Self::MissingKeyOrDamaged(_)),
+            other => matches!(other, Self::MissingKey(_)),
         }
     }
 }

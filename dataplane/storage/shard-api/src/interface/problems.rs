@@ -3,6 +3,7 @@
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_store::entry::KeyFingerprint;
 
+use crate::feature_level::UnsupportedRelease;
 use crate::proto as pb;
 
 /// The problems that a status ranks in a way of their own. The kind is not sent between pods.
@@ -90,6 +91,11 @@ impl ServerProblem {
             kind: Kind::UnknownState,
             ..Self::warning(text, advice)
         }
+    }
+
+    pub(crate) fn of_release(release: UnsupportedRelease) -> Self {
+        let advice = "Until then, reads can fail and the operator restarts no pod of its pool.";
+        Self::error(format!("It {release}."), advice)
     }
 
     pub fn is_unknown_state(&self) -> bool {

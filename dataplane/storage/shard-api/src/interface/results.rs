@@ -9,7 +9,7 @@ pub struct Appended {
     /// Arrival time of all records.
     pub arrival: Timestamp,
     /// A random number for the uninterrupted leadership that has answered. The shard has lost no record between two answers with
-    /// the same number. `None` from a pod of release 0.3.
+    /// the same number.
     pub leadership: Option<u64>,
 }
 
@@ -19,8 +19,7 @@ pub struct Unread {
     pub records: u64,
     /// When the oldest of them arrived. `None` if there is none.
     pub oldest_arrival: Option<Timestamp>,
-    /// The checksum of the entry with the reader's next record. `None` if that record has expired or is not found, and from a pod
-    /// of release 0.3.
+    /// The checksum of the entry with the reader's next record. `None` if that record has expired or is not found.
     pub next_checksum: Option<u32>,
     /// The first ordinal of that entry. If the entry is damaged, the ordinal after the last intact record before it.
     pub entry_start: Option<u64>,

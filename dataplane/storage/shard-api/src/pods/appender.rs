@@ -1,8 +1,6 @@
 //! Sends the parts of a put to one pod, in one message. Small messages share a gRPC stream, and each large one is a unary
 //! call.
 
-mod earlier_releases;
-
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -13,7 +11,6 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use tonic::{Response, Status};
 
-use super::earlier_releases::NewMethod;
 use super::liveness::LinkWatch;
 use super::window::{NoRoom, PodWindow};
 use crate::pods::Client;
@@ -30,11 +27,9 @@ pub(crate) const RESPONSE_MARGIN: Duration = Duration::from_millis(250);
 
 pub(crate) struct PodAppender {
     client: Client,
-    many: RpcClient<pb::AppendManyRequest, pb::AppendManyResponse>,
-    single: RpcClient<pb::AppendCall, pb::AppendCallResult>,
+    stream: RpcClient<pb::AppendManyRequest, pb::AppendManyResponse>,
     /// The channel sees only that a stream opens, and not that a message in it is late.
     watch: LinkWatch,
-    append_many: NewMethod,
     window: PodWindow,
     /// Records that were throttled here, and of which the pod does not know yet.
     throttled_records: AtomicU32,
@@ -43,11 +38,9 @@ pub(crate) struct PodAppender {
 impl PodAppender {
     pub(crate) fn new(client: Client, watch: LinkWatch) -> Self {
         Self {
-            many: RpcClient::new(AppendManyTransport(client.clone())),
-            single: RpcClient::new(AppendTransport(client.clone())),
+            stream: RpcClient::new(AppendTransport(client.clone())),
             client,
             watch,
-            append_many: NewMethod::default(),
             window: PodWindow::new(),
             throttled_records: AtomicU32::new(0),
         }
@@ -109,23 +102,18 @@ impl PodAppender {
         parts: impl ExactSizeIterator<Item = &'a PutPart> + Clone,
         time_limit: Duration,
     ) -> Vec<pb::AppendResponse> {
-        if self.append_many.may_exist() {
-            let pod_time_limit = time_limit.saturating_sub(RESPONSE_MARGIN);
-            let mut request = append_messages::many_to(put, parts.clone(), pod_time_limit);
-            request.throttled_records = self.throttled_records.swap(0, Relaxed);
-            let status = match within(time_limit, self.send_many(request)).await {
-                Ok(response) if response.results.len() == parts.len() => return response.results,
-                Ok(response) if response.malformed.is_empty() => {
-                    Status::internal("the number of results is not that of the appends")
-                }
-                Ok(response) => Status::invalid_argument(response.malformed),
-                Err(status) => status,
-            };
-            if let Err(status) = self.append_many.note_failure(status) {
-                return vec![outcome_unknown(&status); parts.len()];
+        let pod_time_limit = time_limit.saturating_sub(RESPONSE_MARGIN);
+        let mut request = append_messages::many_to(put, parts.clone(), pod_time_limit);
+        request.throttled_records = self.throttled_records.swap(0, Relaxed);
+        let status = match within(time_limit, self.send_many(request)).await {
+            Ok(response) if response.results.len() == parts.len() => return response.results,
+            Ok(response) if response.malformed.is_empty() => {
+                Status::internal("the number of results is not that of the appends")
             }
-        }
-        self.send_each(put, parts, time_limit).await
+            Ok(response) => Status::invalid_argument(response.malformed),
+            Err(status) => status,
+        };
+        vec![outcome_unknown(&status); parts.len()]
     }
 
     async fn send_many(
@@ -136,7 +124,7 @@ impl PodAppender {
             // Boxed, so that the future of a small message stays small.
             return Box::pin(self.client.clone().append_many(request)).await;
         }
-        let call = self.many.call(request);
+        let call = self.stream.call(request);
         self.watch.observe(call).await.map(Response::new)
     }
 }
@@ -154,45 +142,42 @@ fn outcome_unknown(status: &Status) -> pb::AppendResponse {
     }
 }
 
-/// Implements [`Transport`] for one streaming call.
-macro_rules! transport {
-    ($name:ident, $call:ident, $batch:ident.$requests:ident: $request:ident, $responses:ident: $response:ident) => {
-        struct $name(Client);
+struct AppendTransport(Client);
 
-        #[tonic::async_trait]
-        impl Transport for $name {
-            type Request = pb::$request;
-            type Response = pb::$response;
+#[tonic::async_trait]
+impl Transport for AppendTransport {
+    type Request = pb::AppendManyRequest;
+    type Response = pb::AppendManyResponse;
 
-            /// No pause: the caller retries on another replica.
-            const RECONNECT_BACKOFF: Duration = Duration::ZERO;
+    /// No pause: the caller retries on another replica.
+    const RECONNECT_BACKOFF: Duration = Duration::ZERO;
 
-            /// The puts of one batch share log entries, messages between replicas and syncs.
-            const YIELDS_MAX: usize = 8;
+    /// The puts of one batch share log entries, messages between replicas and syncs.
+    const YIELDS_MAX: usize = 8;
 
-            async fn open(
-                &self,
-                batches: RequestBatches<pb::$request, pb::$response>,
-            ) -> Result<BoxStream<'static, Result<Vec<pb::$response>, Status>>, Status> {
-                let batches = batches.map(|$requests| pb::$batch { $requests });
-                let responses = self.0.clone().$call(batches).await?.into_inner();
-                Ok(responses.map_ok(|batch| batch.$responses).boxed())
-            }
-        }
-
-        impl NumberedRequest for pb::$request {
-            fn set_id(&mut self, id: u64) {
-                self.id = id;
-            }
-        }
-
-        impl NumberedResponse for pb::$response {
-            fn id(&self) -> u64 {
-                self.id
-            }
-        }
-    };
+    async fn open(
+        &self,
+        batches: RequestBatches<pb::AppendManyRequest, pb::AppendManyResponse>,
+    ) -> Result<BoxStream<'static, Result<Vec<pb::AppendManyResponse>, Status>>, Status> {
+        let batches = batches.map(|requests| pb::AppendManyRequests { requests });
+        let responses = self
+            .0
+            .clone()
+            .append_many_stream(batches)
+            .await?
+            .into_inner();
+        Ok(responses.map_ok(|batch| batch.responses).boxed())
+    }
 }
 
-transport!(AppendManyTransport, append_many_stream, AppendManyRequests.requests: AppendManyRequest, responses: AppendManyResponse);
-transport!(AppendTransport, appends, AppendCalls.calls: AppendCall, results: AppendCallResult);
+impl NumberedRequest for pb::AppendManyRequest {
+    fn set_id(&mut self, id: u64) {
+        self.id = id;
+    }
+}
+
+impl NumberedResponse for pb::AppendManyResponse {
+    fn id(&self) -> u64 {
+        self.id
+    }
+}

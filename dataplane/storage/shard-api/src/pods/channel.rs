@@ -1,7 +1,6 @@
 //! Carries the gRPC calls to one pod over one path: directly, or through another pod that relays them.
 //!
-//! A relayed call has the URI `/anabranch.shard.v1.Relay/POD/SERVICE/METHOD`. A pod of an earlier release has no such
-//! service, so it cannot take the call for its own.
+//! A relayed call has the URI `/anabranch.shard.v1.Relay/POD/SERVICE/METHOD`.
 
 use std::task::{Context, Poll};
 
@@ -19,10 +18,6 @@ use super::liveness::LinkWatch;
 pub(crate) const RELAY_SERVICE: &str = "anabranch.shard.v1.Relay";
 /// A relay adds this header to the responses of the target. A response without it is the relay's own.
 pub(crate) const RELAYED_HEADER: &str = "anabranch-relayed";
-
-/// The extension of a request whose response is late on purpose.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct LongPoll;
 
 /// Requests a check if a response is dropped before its end. Its small headers may arrive over a link that loses its body.
 struct Unfinished(Option<LinkWatch>);
@@ -74,7 +69,6 @@ impl Service<Request<Body>> for PodChannel {
             let uri = format!("/{RELAY_SERVICE}/{}{}", self.target, request.uri().path());
             *request.uri_mut() = uri.parse().expect("the name of a pod is a DNS label");
         }
-        let is_long_poll = request.extensions().get::<LongPoll>().is_some();
         let sent = self.first_hop.call(request);
         let relay = self.relay.clone();
         let call = async move {
@@ -88,13 +82,7 @@ impl Service<Request<Body>> for PodChannel {
         };
         let watch = self.watch.clone();
         Box::pin(async move {
-            let response = if is_long_poll {
-                let result = call.await;
-                watch.note_result(&result);
-                result?
-            } else {
-                watch.observe(call).await?
-            };
+            let response = watch.observe(call).await?;
             Ok(response.map(|body| Unfinished(Some(watch)).guard(body)))
         })
     }
@@ -104,16 +92,14 @@ fn status_of(error: tonic::transport::Error) -> Status {
     Status::from_error(Box::new(error))
 }
 
-/// Always `Unavailable`: from the `Unimplemented` of a relay, callers would infer the release of the target.
+/// Always `Unavailable`, because callers would take the relay's own code for the answer of the target.
 fn relay_failure(relay: &PodName, response: &Response<Body>) -> Status {
     let status = Status::from_header_map(response.headers())
         .unwrap_or_else(|| Status::unknown("the response has no status"));
     let text = format!("pod {relay} cannot relay the call: {}", status.message());
     match status.code() {
         // The target has seen nothing of the call.
-        Code::Unimplemented | Code::FailedPrecondition => {
-            Status::from_error(Box::new(ConnectError(text.into())))
-        }
+        Code::FailedPrecondition => Status::from_error(Box::new(ConnectError(text.into()))),
         _ => Status::unavailable(text),
     }
 }

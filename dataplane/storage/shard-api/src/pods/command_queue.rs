@@ -55,7 +55,6 @@ impl CommandQueue {
         })
     }
 
-    /// Fails with `Unimplemented` if the pod has an earlier release.
     pub(crate) async fn execute(self: &Arc<Self>, kind: Kind) -> Result<pb::CommandResult, Status> {
         self.enqueue(pb::Command { kind: Some(kind) }).await
     }

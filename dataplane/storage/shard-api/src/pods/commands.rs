@@ -8,11 +8,10 @@ use anabranch_domain::PodName;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::timeout;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use super::command_queue::COMMAND_TIMEOUT;
+use super::ShardPods;
 use super::responses::describe;
-use super::{ShardPods, earlier_releases};
 use crate::proto as pb;
 use crate::proto::command::Kind;
 use crate::proto::refused::Reason;
@@ -50,14 +49,7 @@ impl ShardPods {
         kind: &Kind,
     ) -> Result<pb::CommandResult, Status> {
         let connection = self.connection(pod)?;
-        match connection.commands.execute(kind.clone()).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                let calls = Box::pin(earlier_releases::execute(self.client(pod)?, kind.clone()));
-                let late = |_| Status::deadline_exceeded(SILENT);
-                timeout(COMMAND_TIMEOUT, calls).await.map_err(late)?
-            }
-            result => result,
-        }
+        connection.commands.execute(kind.clone()).await
     }
 
     /// Returns at once for a pod without an address.

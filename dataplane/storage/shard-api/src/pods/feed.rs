@@ -5,8 +5,6 @@
 //!
 //! **Invariant:** the feed carries only small batches, so no reader holds up another. A larger read is a call of its own.
 
-mod earlier_releases;
-
 use std::time::Duration;
 
 use anabranch_net::{NumberedRequest, NumberedResponse, RequestBatches, RpcClient, Transport};
@@ -16,7 +14,6 @@ use tonic::Status;
 
 use super::Client;
 use super::channel::PodChannel;
-use super::earlier_releases::NewMethod;
 use crate::append_messages::millis;
 use crate::proto as pb;
 
@@ -32,7 +29,6 @@ pub(crate) struct PodFeed {
     /// first request, so usually only one of these two does.
     within_zone: Stream,
     between_zones: Stream,
-    method: NewMethod,
 }
 
 impl PodFeed {
@@ -42,7 +38,6 @@ impl PodFeed {
             between_zones: RpcClient::new(FeedTransport(client.clone())),
             client,
             channel,
-            method: NewMethod::default(),
         }
     }
 
@@ -53,16 +48,11 @@ impl PodFeed {
             // The pod knows the size of a read only from a log position.
             return self.read_large(request).await;
         }
-        if self.method.may_exist() {
-            let asking = self.ask(request.clone(), 0);
-            match self.channel.watch.observe(asking).await {
-                Ok(Some(response)) => return Ok(response),
-                Ok(None) => return self.read_large(request).await,
-                Err(status) => self.method.note_failure(status)?,
-            }
+        let asking = self.ask(request.clone(), 0);
+        match self.channel.watch.observe(asking).await? {
+            Some(response) => Ok(response),
+            None => self.read_large(request).await,
         }
-        self.read_large(earlier_releases::read_request(request))
-            .await
     }
 
     /// Reads with a call of its own.
@@ -82,12 +72,9 @@ impl PodFeed {
         request: pb::ReadRequest,
         wait: Duration,
     ) -> Result<Option<pb::ReadResponse>, Status> {
-        if !self.method.may_exist() {
-            return Box::pin(earlier_releases::wait(self.client.clone(), request, wait)).await;
-        }
         let answer = self.ask(request, millis(wait).max(1)).await;
         self.channel.watch.note_result(&answer);
-        answer.or_else(|status| self.method.note_failure(status).map(|()| None))
+        answer
     }
 
     async fn ask(

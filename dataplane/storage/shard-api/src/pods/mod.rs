@@ -8,7 +8,6 @@ pub(crate) mod appender;
 pub(crate) mod channel;
 pub(crate) mod command_queue;
 pub(crate) mod commands;
-pub(crate) mod earlier_releases;
 pub(crate) mod feed;
 pub(crate) mod known_addresses;
 pub(crate) mod leader_calls;
@@ -37,6 +36,7 @@ use self::known_addresses::Locality;
 pub(crate) use self::link::Connection;
 use self::link::{Link, Network};
 use self::responses::{describe, within};
+use crate::feature_level::{self, UnsupportedRelease};
 use crate::proto as pb;
 use crate::proto::shard_service_client::ShardServiceClient;
 
@@ -44,6 +44,17 @@ use crate::proto::shard_service_client::ShardServiceClient;
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) type Client = ShardServiceClient<PodChannel>;
+
+/// Why the state of a pod is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DescribeError {
+    #[error("{0}")]
+    NoAnswer(String),
+    #[error("the pod reported no disk")]
+    NoDisk,
+    #[error("it {0}")]
+    Unsupported(#[from] UnsupportedRelease),
+}
 
 /// The shard pods as this process reaches them. Clients such as [`RemoteShards`](crate::RemoteShards) share one pool.
 pub struct ShardPods {
@@ -174,21 +185,19 @@ impl ShardPods {
         link
     }
 
-    /// Asks a pod for its disk, its shard manifest and its feature level. The error says why the pod did not answer.
-    pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
-        self.describe_with(pod, pb::DescribeRequest::default())
-            .await
-    }
-
-    /// Like [`Self::describe_pod`], with the further details that `request` asks for.
-    pub(crate) async fn describe_with(
+    /// Asks a pod for its disk, its shard manifest, and the further details that `request` names. Rejects a pod whose release is
+    /// not supported, so that no decision rests on its answers.
+    pub(crate) async fn describe_pod(
         &self,
         pod: &PodName,
         request: pb::DescribeRequest,
-    ) -> Result<pb::DescribeResponse, String> {
+    ) -> Result<pb::DescribeResponse, DescribeError> {
         let call = async { self.client(pod)?.describe(request).await };
-        let response = within(DESCRIBE_TIMEOUT, call).await;
-        response.map_err(|status| describe(&status))
+        let response = within(DESCRIBE_TIMEOUT, call)
+            .await
+            .map_err(|status| DescribeError::NoAnswer(describe(&status)))?;
+        feature_level::check(response.feature_level)?;
+        Ok(response)
     }
 }
 

@@ -15,7 +15,6 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
-use tonic::Code;
 use tracing::{info, warn};
 
 use super::channel::PodChannel;
@@ -199,12 +198,8 @@ async fn probe(channel: &PodChannel) -> bool {
         ..channel.clone()
     });
     let padding = Bytes::from_static(&PADDING);
-    match timeout(CHECK_TIMEOUT, client.probe(ProbeMessage { padding })).await {
-        Ok(Ok(_)) => true,
-        // This is the answer of an earlier release.
-        Ok(Err(status)) => status.code() == Code::Unimplemented,
-        Err(_) => false,
-    }
+    let answer = timeout(CHECK_TIMEOUT, client.probe(ProbeMessage { padding })).await;
+    matches!(answer, Ok(Ok(_)))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_domain::tiering::Archive;
 use anabranch_domain::{PodName, ShardId, StreamName, StreamUid, Timestamp};
 use bytes::Bytes;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::messages::{self, Malformed};
 use crate::pods::channel::PodChannel;
@@ -167,7 +167,7 @@ impl RemoteArchives {
         Ok(response.archive.map(Into::into))
     }
 
-    /// The archived shards of a stream that the volume of `pod` remembers. A pod of an earlier release has none.
+    /// The archived shards of a stream that the volume of `pod` remembers.
     pub async fn stored_archives(
         &self,
         pod: &PodName,
@@ -183,11 +183,10 @@ impl RemoteArchives {
                 after: after.unwrap_or_default(),
             };
             let call = async { self.archive_client(pod)?.list_archives(request).await };
-            let page = match within(CALL_TIMEOUT, call).await {
-                Ok(response) => response.shards,
-                Err(status) if status.code() == Code::Unimplemented => Vec::new(),
-                Err(status) => return Err(format!("pod {pod}: {}", describe(&status))),
-            };
+            let page = within(CALL_TIMEOUT, call)
+                .await
+                .map_err(|status| format!("pod {pod}: {}", describe(&status)))?
+                .shards;
             if page.is_empty() {
                 return Ok(all);
             }

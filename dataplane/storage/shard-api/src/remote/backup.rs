@@ -8,7 +8,7 @@ use anabranch_domain::tiering::ShardEnd;
 use anabranch_domain::{KeyId, PodName, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use tokio::time::{Instant, sleep};
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 use crate::backup_messages::{end_to, report_from, request_to};
 use crate::pods::channel::PodChannel;
@@ -57,7 +57,6 @@ impl RemoteBackup {
         Ok(client.max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    /// A pod of an earlier release has no bucket.
     pub async fn bucket_of(&self, pod: &PodName) -> Result<PodBucket, String> {
         let request = pb::DescribeBucketRequest::default();
         let call = async { self.backup_client(pod)?.describe_bucket(request).await };
@@ -71,7 +70,6 @@ impl RemoteBackup {
                     .filter(|time| *time > Timestamp::EPOCH),
                 clock_history: response.clock_history,
             }),
-            Err(status) if status.code() == Code::Unimplemented => Ok(PodBucket::default()),
             Err(status) => Err(describe(&status)),
         }
     }
@@ -173,6 +171,8 @@ fn outcome(response: Result<pb::ControlResponse, Status>) -> Result<(), String> 
 
 #[cfg(test)]
 mod tests {
+    use tonic::Code;
+
     use std::future::ready;
 
     use super::*;

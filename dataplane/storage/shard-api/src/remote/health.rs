@@ -2,25 +2,17 @@
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anabranch_domain::health::{PodReport, ReplicaReport};
 use anabranch_domain::{PodName, ShardPhase, ShardUid};
-use futures_util::TryFutureExt as _;
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use tonic::{Response, Status};
 
 use crate::gateway_reports::report_from;
 use crate::pods::commands::SILENT;
-use crate::pods::responses::{ShardResponse as _, describe, within};
-use crate::pods::{Client, ShardPods};
+use crate::pods::responses::ShardResponse as _;
+use crate::pods::{DescribeError, ShardPods};
 use crate::proto::facts_response::Outcome;
 use crate::proto::refused::Reason;
 use crate::{messages, proto as pb};
-
-/// For a pod of an earlier release, which needs a call for each shard.
-const CONCURRENT_CALLS: usize = 64;
-const ALL_CALLS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a pod says about itself.
 #[derive(Clone, Debug)]
@@ -62,23 +54,24 @@ impl RemoteHealth {
     }
 
     /// Like [`Self::disk`], but does not wait for a pod that is known to be silent. Only other calls notice its return.
-    pub async fn disk_unless_silent(&self, pod: &PodName) -> Result<Disk, String> {
+    pub async fn disk_unless_silent(&self, pod: &PodName) -> Result<Disk, DescribeError> {
         tokio::select! {
             biased;
             disk = self.disk(pod) => disk,
-            () = self.pods.until_silent(pod) => Err(SILENT.to_owned()),
+            () = self.pods.until_silent(pod) => Err(DescribeError::NoAnswer(SILENT.to_owned())),
         }
     }
 
     /// Returns the state of a pod's disk.
-    pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
-        let response = self.pods.describe_pod(pod).await?;
+    pub async fn disk(&self, pod: &PodName) -> Result<Disk, DescribeError> {
+        let request = pb::DescribeRequest::default();
+        let response = self.pods.describe_pod(pod, request).await?;
         let shards = response
             .shards
             .iter()
             .map(|shard| messages::uid_from(&shard.uid));
         Ok(Disk {
-            node: messages::node_of(&response.disk_uid).ok_or("the pod reported no disk")?,
+            node: messages::node_of(&response.disk_uid).ok_or(DescribeError::NoDisk)?,
             shards: shards.map_while(Result::ok).collect(),
             streams: response.shards.into_iter().map(|it| it.stream).collect(),
             is_storage_low: response.is_storage_low,
@@ -88,25 +81,17 @@ impl RemoteHealth {
         })
     }
 
-    /// The error says why the pod did not answer.
-    pub async fn pod_report(&self, pod: &PodName) -> Result<PodReport, String> {
+    pub async fn pod_report(&self, pod: &PodName) -> Result<PodReport, DescribeError> {
         Ok(self.pod_answer(pod).await?.report)
     }
 
     /// Like [`Self::pod_report`], with the closed logs.
-    pub async fn pod_answer(&self, pod: &PodName) -> Result<PodAnswer, String> {
+    pub async fn pod_answer(&self, pod: &PodName) -> Result<PodAnswer, DescribeError> {
         let request = pb::DescribeRequest {
             with_replicas: true,
             ..pb::DescribeRequest::default()
         };
-        let mut described = self.pods.describe_with(pod, request).await?;
-        if described.replicas.len() != described.shards.len() {
-            let client = self.pods.client(pod).map_err(|status| describe(&status))?;
-            let calls = ask_one_by_one(client, described.shards.clone());
-            let replicas = within(ALL_CALLS_TIMEOUT, calls.map_ok(Response::new)).await;
-            described.replicas = replicas.map_err(|status| describe(&status))?;
-        }
-
+        let described = self.pods.describe_pod(pod, request).await?;
         let loading = logs_where(&described, is_loading);
         let closed = logs_where(&described, |facts| is_in(facts, ShardPhase::Closed));
         let awaiting = logs_where(&described, |facts| {
@@ -118,7 +103,7 @@ impl RemoteHealth {
         });
         let silent_peers = described.silent_peers.iter();
         let report = PodReport {
-            node: messages::node_of(&described.disk_uid).ok_or("the pod reported no disk")?,
+            node: messages::node_of(&described.disk_uid).ok_or(DescribeError::NoDisk)?,
             used_bytes: described.disk_used_bytes,
             free_bytes: described.disk_free_bytes,
             is_storage_low: described.is_storage_low,
@@ -146,25 +131,6 @@ fn logs_where(
     let wanted = logs.filter(|(_, facts)| is_wanted(facts));
     let uids = wanted.filter_map(|(shard, _)| messages::uid_from(&shard.uid).ok());
     uids.collect()
-}
-
-async fn ask_one_by_one(
-    client: Client,
-    shards: Vec<pb::Shard>,
-) -> Result<Vec<pb::FactsResponse>, Status> {
-    let calls = stream::iter(shards).map(move |shard| {
-        let mut client = client.clone();
-        let shard = Some(shard);
-        async move {
-            let request = pb::FactsRequest {
-                shard,
-                needs_leader: false,
-            };
-            let response = client.facts(request).await;
-            response.map(Response::into_inner)
-        }
-    });
-    calls.buffered(CONCURRENT_CALLS).try_collect().await
 }
 
 fn is_loading(response: &pb::FactsResponse) -> bool {

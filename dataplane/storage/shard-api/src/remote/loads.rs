@@ -40,8 +40,8 @@ impl RemoteLoads {
         self.loads(pod, pb::LoadsRequest::default()).await
     }
 
-    /// Returns the load reports of a pod. `None` if it has an earlier release, which reports nothing.
-    pub async fn reports(&self, pod: &PodName) -> Result<Option<PodReports>, Status> {
+    /// Returns the load reports of a pod.
+    pub async fn reports(&self, pod: &PodName) -> Result<PodReports, Status> {
         let request = pb::LoadsRequest {
             sketches_of: Vec::new(),
             is_only_sketched: true,

@@ -44,7 +44,7 @@ fn requests(streams: &[Arc<Stream>]) -> BTreeMap<PodName, pb::SizesRequest> {
     requests
 }
 
-/// Returns nothing for a pod that is unreachable, or of release 0.4 or earlier.
+/// Returns nothing for a pod that is unreachable.
 async fn ask(pods: &ShardPods, pod: PodName, request: pb::SizesRequest) -> Vec<pb::ReplicaSize> {
     let call = async { pods.client(&pod)?.sizes(request).await };
     match within(TIMEOUT, call).await {

@@ -9,7 +9,7 @@ use anabranch_domain::{
     HashKeyRange, PodName, ReplicaId, ShardId, ShardPhase, ShardUid, StreamName, StreamUid,
     Timestamp,
 };
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::messages::{self, Malformed};
 use crate::pods::responses::{describe, within};
@@ -43,7 +43,7 @@ pub struct StoredLog {
     pub is_child: bool,
     /// Whether the log was copied from other replicas.
     pub has_joined: bool,
-    /// `None` if no pod of this release has served the shard from this volume.
+    /// `None` if the volume has no copy of the catalog for the shard.
     pub entry: Option<CatalogEntry>,
     /// When the log of a child was activated. Only without `entry`, and until the log is trimmed.
     pub activated_at: Option<Timestamp>,
@@ -70,8 +70,6 @@ pub struct StoredLogs {
     pub logs: Vec<StoredLog>,
     /// The last shards that expired, or were deleted with their stream.
     pub deleted: HashSet<ShardUid>,
-    /// The pod runs an earlier release, which reports only its shard manifest.
-    pub is_manifest_only: bool,
 }
 
 /// How a forced leader ends its log.
@@ -189,7 +187,6 @@ fn logs_from(pod: &PodName, response: &pb::ListLogsResponse) -> Result<StoredLog
         node: holder.node,
         logs: logs.collect::<Result<_, _>>()?,
         deleted: deleted.collect::<Result<_, _>>()?,
-        is_manifest_only: false,
     })
 }
 
@@ -215,33 +212,10 @@ impl RemoteVolumes {
                 .list_logs(pb::ListLogsRequest {})
                 .await
         };
-        let response = match within(CALL_TIMEOUT, listed).await {
-            Err(status) if status.code() == Code::Unimplemented => return self.manifest(pod).await,
-            response => response.map_err(|status| failed(pod, &describe(&status)))?,
-        };
-        logs_from(pod, &response).map_err(|malformed| failed(pod, &malformed))
-    }
-
-    async fn manifest(&self, pod: &PodName) -> Result<StoredLogs, VolumeError> {
-        let described = self
-            .pods
-            .describe_pod(pod)
+        let response = within(CALL_TIMEOUT, listed)
             .await
-            .map_err(|text| failed(pod, &text))?;
-        let log = |shard| pb::StoredLog {
-            shard: Some(shard),
-            ..pb::StoredLog::default()
-        };
-        let response = pb::ListLogsResponse {
-            disk_uid: described.disk_uid,
-            logs: described.shards.into_iter().map(log).collect(),
-            deleted: Vec::new(),
-        };
-        let logs = logs_from(pod, &response).map_err(|malformed| failed(pod, &malformed))?;
-        Ok(StoredLogs {
-            is_manifest_only: true,
-            ..logs
-        })
+            .map_err(|status| failed(pod, &describe(&status)))?;
+        logs_from(pod, &response).map_err(|malformed| failed(pod, &malformed))
     }
 
     /// Makes `log` the only voter of its shard. What only the other voters have stored is lost.

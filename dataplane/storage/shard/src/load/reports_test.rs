@@ -27,7 +27,6 @@ async fn report(cluster: &Cluster, pod: usize, shard: &Shard) -> Option<LoadRepo
         .reports(&name)
         .await
         .expect("a response");
-    let reports = reports.expect("the current release");
     assert_eq!(reports.reporter, name.as_str());
     reports.by_shard.get(&shard.uid).copied()
 }

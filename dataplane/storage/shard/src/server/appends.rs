@@ -1,7 +1,5 @@
 //! Serves appends from gateways, as unary calls or as a stream of calls.
 
-mod earlier_releases;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,8 +44,7 @@ impl AppendService {
         let key_id = std::mem::take(&mut request.key_id);
         let (results, malformed) = match append_messages::many_from(request) {
             Ok(appends) => {
-                let if_throttled = IfThrottled::AppendNothing;
-                let results = self.append_all(appends, &key_id, if_throttled, Some(deadline));
+                let results = self.append_all(appends, &key_id, deadline);
                 (results.await, String::new())
             }
             Err(malformed) => (Vec::new(), malformed.to_string()),
@@ -64,8 +61,7 @@ impl AppendService {
         &self,
         received: Vec<ReceivedAppend>,
         key_id: &str,
-        if_throttled: IfThrottled,
-        deadline: Option<Instant>,
+        deadline: Instant,
     ) -> Vec<pb::AppendResponse> {
         let key = encryption_key(&self.keys, key_id);
         let slots = self.slots_of(received.iter().map(|it| it.shard));
@@ -96,7 +92,7 @@ impl AppendService {
         }
         let mut results = self
             .served
-            .append_all(appends, if_throttled, deadline)
+            .append_all(appends, IfThrottled::AppendNothing, Some(deadline))
             .await
             .into_iter();
         let responses = refusals.into_iter().map(|refusal| match refusal {

@@ -6,7 +6,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use anabranch_domain::{ReplicaId, ShardPhase};
+use anabranch_domain::ShardPhase;
 use anabranch_shard_api::proto::creation_request::Step;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::{OwnedShardRef, messages, proto as pb, refused};
@@ -28,7 +28,7 @@ async fn uncancelled<T: Send + 'static>(
 }
 
 impl ShardServer {
-    /// Creates a log that needs no agreement: that of a single or joining replica, or for an earlier release's operator.
+    /// Creates a log that needs no agreement: that of a single or joining replica.
     pub(super) async fn create_directly(
         &self,
         shard: Option<pb::Shard>,
@@ -149,19 +149,14 @@ impl ShardServer {
         let _lock = self.manifest.agreements().lock(shard_ref.uid).await;
         self.check_not_archived(shard_ref)?;
         let known = self.manifest.get(shard_ref.uid);
-        // A joining replica that already has the log needs nothing more.
+        // A joining replica that already has the log needs nothing more. An unused log with other members is from an interrupted
+        // creation, and is replaced.
         if let Some(known) = known.filter(|_| !shard.is_joining)
             && known.initial_members != shard.initial_members
+            && !self.discard_if_unused(shard_ref).await?
         {
-            // An earlier creation was interrupted, and a disk was replaced since. If the log is unused, create it again
-            // with the new members. Members with a placeholder differ from those of the caller although no disk was replaced.
-            let mut members = known.initial_members.iter();
-            let is_agreed = !shard.initial_members.is_empty()
-                && members.any(|it| ReplicaId::is_placeholder(it.node));
-            if is_agreed || !self.discard_if_unused(shard_ref).await? {
-                let text = "the shard may have records and was created with different replicas";
-                return Err(refused(Reason::StaleEpoch, text));
-            }
+            let text = "the shard may have records and was created with different replicas";
+            return Err(refused(Reason::StaleEpoch, text));
         }
         if !self.manifest.has(shard_ref.uid) {
             self.add_log(shard_ref, shard).await?;

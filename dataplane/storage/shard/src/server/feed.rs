@@ -17,8 +17,8 @@ use prost::Message as _;
 use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
+use super::ShardServer;
 use super::reads::{Carrier, outcome_of};
-use super::{ShardServer, WAIT_MAX};
 
 /// Several times the subscriptions of a gateway, because the wait of one that has ended stays until its time is over.
 const REQUESTS_MAX: usize = 65_536;
@@ -26,6 +26,8 @@ const REQUESTS_MAX: usize = 65_536;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The gateway works on one message while the next is on its way.
 const MESSAGE_BYTES_ENOUGH: usize = 256 << 10;
+/// Longest wait of a request for new records. Shorter than the keep-alive of any proxy in between.
+const WAIT_MAX: Duration = Duration::from_secs(30);
 
 impl ShardServer {
     /// At shutdown, the gateway repeats its pending requests at other replicas.

@@ -18,20 +18,18 @@ pub(crate) mod state_host;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::feature_level::FeatureLevel;
-use anabranch_domain::{ReplicaId, ShardId, Timestamp};
+use anabranch_domain::{ReplicaId, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use anabranch_net::grpc::Compressing;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
 use anabranch_shard_api::{
-    GatewayReports, KeyFile, Malformed, OwnedShardRef, StateRequest, StateResponse, messages,
-    proto as pb, refused,
+    GatewayReports, KeyFile, Malformed, OwnedShardRef, StateRequest, StateResponse, feature_level,
+    messages, proto as pb, refused,
 };
 use anabranch_store::{Reserve, Store};
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -46,9 +44,6 @@ use crate::server::refusals::{RequestError, encryption_key, shard_ref};
 use crate::server::replica_facts::{facts_from_disk, facts_in_memory, silent_peers};
 use crate::server::state_host::StateHost;
 use crate::volume::shard_manifest::ShardManifest;
-
-/// Longest wait of a call for new records. Shorter than the keep-alive of any proxy in between.
-const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// Implements the gRPC service `ShardService`.
 #[derive(Clone)]
@@ -154,7 +149,6 @@ fn control_response<T>(outcome: Result<T, ControlError>) -> pb::ControlResponse 
 
 #[tonic::async_trait]
 impl ShardService for ShardServer {
-    type AppendsStream = BoxStream<'static, Result<pb::AppendCallResults, Status>>;
     type AppendManyStreamStream = BoxStream<'static, Result<pb::AppendManyResponses, Status>>;
     type FeedStream = BoxStream<'static, Result<pb::FeedResponses, Status>>;
     type CommandsStream = BoxStream<'static, Result<pb::CommandsResponse, Status>>;
@@ -175,20 +169,6 @@ impl ShardService for ShardServer {
     ) -> RpcResult<Self::AppendManyStreamStream> {
         let responses = self.append_service().stream_of_many(request.into_inner());
         Ok(Response::new(responses.boxed()))
-    }
-
-    async fn append(&self, request: Request<pb::AppendRequest>) -> RpcResult<pb::AppendResponse> {
-        let service = self.append_service();
-        let response = service.append(request.into_inner(), None).await;
-        response.map(Response::new).map_err(malformed)
-    }
-
-    async fn appends(
-        &self,
-        request: Request<Streaming<pb::AppendCalls>>,
-    ) -> RpcResult<Self::AppendsStream> {
-        let results = self.append_service().stream(request.into_inner());
-        Ok(Response::new(results.boxed()))
     }
 
     async fn find_call(
@@ -260,10 +240,6 @@ impl ShardService for ShardServer {
         let request = request.into_inner();
         let outcome = match self.readable(request.shard.as_ref()).await {
             Ok((_, handle)) => {
-                if let Some(past) = request.past {
-                    let wait = Duration::from_millis(request.wait_ms.into()).min(WAIT_MAX);
-                    shards::wait_past(&handle, past, Instant::now() + wait).await;
-                }
                 let freshness = messages::freshness_from(request.freshness());
                 let end = if request.sync {
                     shards::synced_high_watermark(&handle).await
@@ -313,11 +289,6 @@ impl ShardService for ShardServer {
         Ok(Response::new(pb::FactsResponse {
             outcome: Some(outcome),
         }))
-    }
-
-    async fn create(&self, request: Request<pb::CreateRequest>) -> RpcResult<pb::CreateResponse> {
-        let refused = self.create_directly(request.into_inner().shard).await?;
-        Ok(Response::new(pb::CreateResponse { refused }))
     }
 
     async fn commands(
@@ -373,48 +344,6 @@ impl ShardService for ShardServer {
             Ok(shard_ref) => {
                 let handle = self.served.handle(shard_ref.borrowed());
                 control_response(handle.transfer_leadership_to(transfer_target.node).await)
-            }
-            Err(request_error) => pb::ControlResponse {
-                refused: Some(request_error.into_refused()?),
-            },
-        };
-        Ok(Response::new(response))
-    }
-
-    async fn close(&self, request: Request<pb::CloseRequest>) -> RpcResult<pb::ControlResponse> {
-        let request = request.into_inner();
-        let children: Vec<_> = request
-            .children
-            .iter()
-            .map(|&id| ShardId::new(id))
-            .collect::<Result<_, _>>()
-            .map_err(|_| malformed(Malformed("children")))?;
-        let response = match self.shard_ref(request.shard.as_ref()) {
-            Ok(shard_ref) => {
-                let handle = self.served.handle(shard_ref.borrowed());
-                let closed = handle.close(request.epoch, children).await;
-                if closed.is_ok() {
-                    self.served.metrics.close(shard_ref.uid);
-                }
-                control_response(closed)
-            }
-            Err(request_error) => pb::ControlResponse {
-                refused: Some(request_error.into_refused()?),
-            },
-        };
-        Ok(Response::new(response))
-    }
-
-    async fn activate(
-        &self,
-        request: Request<pb::ActivateRequest>,
-    ) -> RpcResult<pb::ControlResponse> {
-        let request = request.into_inner();
-        let floor = Timestamp::from_millis(request.floor_ms);
-        let response = match self.shard_ref(request.shard.as_ref()) {
-            Ok(shard_ref) => {
-                let handle = self.served.handle(shard_ref.borrowed());
-                control_response(handle.activate(request.epoch, floor).await)
             }
             Err(request_error) => pb::ControlResponse {
                 refused: Some(request_error.into_refused()?),
@@ -533,14 +462,16 @@ impl ShardService for ShardServer {
         } else {
             Vec::new()
         };
-        let shards = match messages::uid_from(&request.get_ref().only_shard) {
-            Ok(uid) => Vec::from_iter(self.manifest.get(uid)),
-            Err(_) => self.manifest.all(),
-        };
+        let shards = self.manifest.all();
         let requested = shards.iter().filter(|_| request.get_ref().with_replicas);
         let replicas: Vec<_> = requested
             .map(|shard| facts_in_memory(&self.served.registry, shard))
             .collect();
+        let gateways = if request.get_ref().with_replicas {
+            self.gateways.all()
+        } else {
+            Vec::new()
+        };
         let is_disk_stalled = self.served.registry.is_disk_stalled();
         // A stalled disk fills the queues too, but more pods would not help.
         let overloaded_for = if is_disk_stalled {
@@ -550,7 +481,7 @@ impl ShardService for ShardServer {
         };
         Ok(Response::new(pb::DescribeResponse {
             is_disk_stalled,
-            gateways: self.gateways.exchange(request.get_ref()),
+            gateways,
             silent_peers: silent_peers(&self.served.registry, &replicas),
             replicas,
             key_ids: self.keys.ids().map(|ids| pb::KeyIds { ids }),
@@ -567,7 +498,7 @@ impl ShardService for ShardServer {
             disk_free_bytes: usage.free_bytes,
             overloaded_seconds: overloaded_for.as_secs(),
             is_storage_low: usage.reserve == Reserve::Low,
-            feature_level: FeatureLevel::CURRENT.0,
+            feature_level: feature_level::CURRENT,
         }))
     }
 }

@@ -1,7 +1,6 @@
 //! Tests puts that span many shards and several pods, over real sockets.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
@@ -78,12 +77,11 @@ async fn a_put_is_one_call_to_each_pod() {
 }
 
 /// One shard is missing, one throttles a part, one has another leader, and one takes its records.
-async fn assert_each_shard_has_its_own_result(is_earlier_release: bool) -> Vec<String> {
+#[tokio::test]
+async fn each_shard_has_its_own_result() {
     let mut limits = Limits::unlimited();
     limits.shard.write_records_per_sec = Some(2);
     let cluster = cluster(2, limits).await;
-    let lacks_append_many = &cluster.recorder.lacks_append_many;
-    lacks_append_many.store(is_earlier_release, Ordering::Relaxed);
     let missing = placed(&cluster, 0, &[0]);
     let full = created(&cluster, 1, &[0]).await;
     let elsewhere = created(&cluster, 2, &[1, 0]).await;
@@ -121,38 +119,7 @@ async fn assert_each_shard_has_its_own_result(is_earlier_release: bool) -> Vec<S
         ["first", "5"]
     );
     assert_eq!(cluster.read(&plain).await.expect("read"), ["6", "7"]);
-    cluster.recorder.appends()
-}
-
-#[tokio::test]
-async fn each_shard_has_its_own_result() {
-    let methods = assert_each_shard_has_its_own_result(false).await;
-    assert_eq!(methods, ["AppendManyStream"; 2]);
-}
-
-#[tokio::test]
-async fn a_pod_of_an_earlier_release_is_asked_once_and_then_gets_single_appends() {
-    let methods = assert_each_shard_has_its_own_result(true).await;
-    assert_eq!(methods, ["AppendManyStream", "Appends"].repeat(2));
-}
-
-#[tokio::test]
-async fn a_large_put_reaches_a_pod_of_an_earlier_release() {
-    let cluster = cluster(1, Limits::unlimited()).await;
-    cluster
-        .recorder
-        .lacks_append_many
-        .store(true, Ordering::Relaxed);
-    let shards = [
-        created(&cluster, 0, &[0]).await,
-        created(&cluster, 1, &[0]).await,
-    ];
-    let results = put_to_each(&cluster, &shards, &"x".repeat(3 << 20), 1).await;
-    assert_eq!(ordinals(results), [0, 0]);
-    assert_eq!(
-        cluster.recorder.appends(),
-        ["AppendMany", "Append", "Append"]
-    );
+    assert_eq!(cluster.recorder.appends(), ["AppendManyStream"; 2]);
 }
 
 #[tokio::test]

@@ -73,16 +73,14 @@ async fn with_silent(cluster: &Cluster, ordinal: usize) -> (RemoteLogs, TcpListe
 async fn stored_members(cluster: &Cluster, shard: &Shard) -> BTreeMap<usize, Vec<pb::Replica>> {
     let mut found = BTreeMap::new();
     for ordinal in 0..cluster.pods.len() {
-        let request = pb::DescribeRequest {
-            only_shard: shard.uid.to_bytes().to_vec().into(),
-            ..pb::DescribeRequest::default()
-        };
+        let request = pb::DescribeRequest::default();
         let mut client = cluster
             .connections
             .client(&pod(ordinal))
             .expect("an address");
         let described = client.describe(request).await.expect("the pod responds");
         let stored = described.into_inner().shards.into_iter();
+        let stored = stored.filter(|it| it.uid[..] == shard.uid.to_bytes());
         found.extend(stored.map(|it| (ordinal, it.initial_members)));
     }
     found
@@ -505,25 +503,4 @@ async fn the_commands_of_many_shards_share_messages() {
     // Each shard has twelve commands.
     let calls = cluster.recorder.call_count();
     assert!(calls < 6 * shards.len(), "{calls}");
-}
-
-#[tokio::test]
-async fn pods_of_an_earlier_release_get_single_calls_and_are_all_needed() {
-    let cluster = cluster_of(3).await;
-    let recorder = &cluster.recorder;
-    recorder.lacks_commands.store(true, Ordering::Relaxed);
-    let shard = child(&cluster, 0, 3);
-    let target = ShardTarget::of(&cluster.stream, &shard);
-    let created = without(&cluster, &[2]).create(target).await;
-    created.expect_err("these pods cannot agree on members");
-    let logs = &cluster.logs;
-    assert_eq!(phase(logs, target).await, None);
-    until_ok(async || logs.create(target).await).await;
-    let created = phase(logs, target).await;
-    assert_eq!(created, Some(ShardPhase::AwaitingActivation));
-    until_ok(async || logs.activate(target, 1, Timestamp::EPOCH).await).await;
-    cluster.append_with_retries(&shard, "a", 1).await;
-    assert!(logs.has_records(target).await.expect("the pods respond"));
-    until_ok(async || logs.close(target, 2, &[ShardId::FIRST]).await).await;
-    assert_eq!(phase(logs, target).await, Some(ShardPhase::Closed));
 }

@@ -263,7 +263,7 @@ fn other_content_at_the_same_position_is_not_confirmed() {
     let appended = append_all(&cluster, "first", 10);
     cluster.wait_for_all(&appended);
     kill_all(&mut cluster);
-    // As in earlier releases, the empty volume takes the first term for unused.
+    // The empty volume takes the first term for unused.
     cluster.stores[0] = Arc::new(MemoryStore::new());
     cluster.is_created = false;
     cluster.start(0);
@@ -290,7 +290,7 @@ fn scrub(cluster: &Cluster, slot: usize) {
     });
 }
 
-/// Earlier releases joined the leader's log to the entries that it lacked. No request shows that afterwards.
+/// A stored log can have the leader's entries joined to others that the leader lacks. No request shows that afterwards.
 #[test]
 fn the_scrub_reports_the_replica_with_other_entries_in_the_middle_of_its_log() {
     let (mut cluster, expected) = forked(true, 30);

@@ -189,20 +189,3 @@ async fn readers_that_stall_or_leave_hold_up_no_other() {
     }
     assert!(!stalled.await.expect("pushed").is_empty());
 }
-
-#[tokio::test]
-async fn a_pod_without_a_feed_serves_polls_and_waits() {
-    for gateway_beside in [LEADER, NEAR] {
-        let (cluster, shard, end) = started(Limits::unlimited(), gateway_beside).await;
-        cluster.recorder.lacks_feed.store(true, Ordering::Relaxed);
-        assert!(poll(&cluster, &shard, end).await.expect("read").is_empty());
-        let selector = new_selector();
-        let (batch, ()) = tokio::join!(
-            pushed(&cluster, &shard, &selector, end),
-            put(&cluster, &shard, 1..2)
-        );
-        assert!(batch.is_none());
-        assert_eq!(cluster.recorder.count("HighWatermark"), 1);
-        assert_eq!(poll(&cluster, &shard, end).await.expect("read").len(), 1);
-    }
-}

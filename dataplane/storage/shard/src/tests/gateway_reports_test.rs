@@ -1,7 +1,5 @@
 //! Tests that the fault of one gateway reaches other observers through the shard pods.
 
-use std::sync::atomic::Ordering;
-
 use anabranch_domain::ShardUid;
 use anabranch_domain::health::GatewayReport;
 use anabranch_domain::quota::Limits;
@@ -32,11 +30,7 @@ async fn a_fault_is_left_with_three_pods_and_withdrawn_when_it_ends() {
     for _ in 0..2 {
         cluster.shards.report_faults(failing.clone()).await;
     }
-    assert_eq!(observed(&cluster).await, vec![failing.clone(); 3]);
+    assert_eq!(observed(&cluster).await, vec![failing; 3]);
     cluster.shards.report_faults(healthy).await;
     assert_eq!(observed(&cluster).await, []);
-
-    cluster.recorder.lacks_feed.store(true, Ordering::Relaxed);
-    cluster.shards.report_faults(failing.clone()).await;
-    assert_eq!(observed(&cluster).await, vec![failing; 3]);
 }

@@ -6,7 +6,6 @@ use std::task::Poll;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Account, Change, CreateStream, Shard, Snapshot, Stream};
-use anabranch_domain::feature_level::{FeatureLevel, PodLevels};
 use anabranch_domain::quota::Limits;
 use anabranch_domain::shard_state::{AppendToken, CallId};
 use anabranch_domain::{
@@ -53,26 +52,13 @@ impl Clock for Ticking {
 #[derive(Default)]
 pub(crate) struct CallRecorder {
     methods: Mutex<Vec<String>>,
-    /// Makes the pods answer `AppendMany` as an earlier release does.
-    pub lacks_append_many: AtomicBool,
-    /// The same for `Commands`.
-    pub lacks_commands: AtomicBool,
-    /// The same for `Feed` and `ReportFaults`.
-    pub lacks_feed: AtomicBool,
 }
 
 impl CallRecorder {
-    fn record<B>(&self, request: &mut http::Request<B>) {
+    fn record<B>(&self, request: &http::Request<B>) {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default();
         let mut methods = self.methods.lock().expect("not poisoned");
         methods.push(method.to_owned());
-        if (method.starts_with("AppendMany") && self.lacks_append_many.load(Ordering::Relaxed))
-            || (method == "Commands" && self.lacks_commands.load(Ordering::Relaxed))
-            || (matches!(method, "Feed" | "ReportFaults")
-                && self.lacks_feed.load(Ordering::Relaxed))
-        {
-            *request.uri_mut() = format!("{}Unknown", request.uri()).parse().expect("a URI");
-        }
     }
 
     pub(crate) fn call_count(&self) -> usize {
@@ -223,8 +209,8 @@ async fn pod(
     };
     let process = tokio::spawn(async move {
         let serving = tonic::transport::Server::builder()
-            .layer(MapRequestLayer::new(move |mut request| {
-                recorder.record(&mut request);
+            .layer(MapRequestLayer::new(move |request| {
+                recorder.record(&request);
                 request
             }))
             .add_routes(replicas.add_to(service.add_to(Routes::default())))
@@ -767,8 +753,13 @@ async fn a_child_exists_once_a_majority_of_its_replicas_does() {
         let client = cluster.connections.client(&pod(ordinal));
         let request = request.clone();
         async move {
-            let answer = client.expect("a client").create(request).await;
-            assert_eq!(answer.expect("the pod responds").into_inner().refused, None);
+            let kind = Some(pb::command::Kind::Create(request));
+            let commands = vec![pb::Command { kind }];
+            let mut client = client.expect("a client");
+            let answer = client.commands(pb::CommandsRequest { commands }).await;
+            let mut responses = answer.expect("the pod responds").into_inner();
+            let response = responses.message().await.expect("a response");
+            assert_eq!(response.expect("a result").results[0].refused, None);
         }
     };
     create_at(0).await;
@@ -785,32 +776,4 @@ async fn a_child_exists_once_a_majority_of_its_replicas_does() {
         .create(target)
         .await
         .expect("creation is idempotent");
-}
-
-#[tokio::test]
-async fn pods_with_an_address_or_a_replica_are_asked_for_their_feature_level() {
-    let cluster = cluster_of(2, Limits::unlimited()).await;
-    let pod = |name: &str| name.parse::<PodName>().expect("a pod's name");
-    let mut stream = stream();
-    let on_a_lost_pod = Shard {
-        replicas: vec![pod("pool-7")],
-        ..Shard::clone(&cluster.shard(0))
-    };
-    stream
-        .shards
-        .insert(on_a_lost_pod.id, Arc::new(on_a_lost_pod));
-    let account = Account::new(
-        "000000000000".parse().expect("an account"),
-        "us-east-1".parse().expect("a region"),
-    );
-    let mut catalog = Snapshot::new(account, Limits::unlimited());
-    catalog
-        .streams
-        .insert(stream.name.clone(), Arc::new(stream));
-    let expected = PodLevels::from([
-        (pod("pool-0"), Some(FeatureLevel::CURRENT)),
-        (pod("pool-1"), Some(FeatureLevel::CURRENT)),
-        (pod("pool-7"), None),
-    ]);
-    assert_eq!(cluster.shards.feature_levels(&catalog).await, expected);
 }

@@ -352,7 +352,7 @@ impl Contents {
         let runs: Vec<_> = decode_runs(segment, summary).collect();
         let bytes = runs.iter().map(|(_, run)| run.bytes).sum();
         if runs.len() > 1 {
-            // Releases up to 0.4 do not store the number of gaps. This is the most that there can be.
+            // The index may lack the number of gaps. This is the most that there can be.
             let gaps = runs.iter().map(|(_, run)| run.last - run.first).sum();
             self.occupancy.update(segment, |usage| usage.gaps = gaps);
         }

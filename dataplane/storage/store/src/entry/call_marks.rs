@@ -5,9 +5,8 @@
 //! mark = call ID XOR (token + number of the mark in its append) 16 ‖ bit 1 ‖ first index 15 bits ‖ count u16
 //! ```
 //!
-//! The runs of the marks cover the records of the append in order. Releases up to 0.2 read a mark as one more token, and
-//! do not apply an entry with a token that they know. The XOR with the random token makes each mark unique, also for a call
-//! that is stored twice.
+//! The runs of the marks cover the records of the append in order. The XOR with the random token makes each mark unique, also
+//! for a call that is stored twice.
 
 use anabranch_domain::shard_state::{AppendToken, CallId, CallRun, RunOfEntry, TokenOfAppend};
 
@@ -69,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_release_sees_no_token_twice_if_a_call_is_stored_twice() {
+    fn marks_are_unique_if_a_call_is_stored_twice() {
         let tokens = [3 << 64, 5 << 64].map(AppendToken::from_bits);
         let marks = tokens.map(|token| encode(token, CallId([7; 16]), &[0, 2, 4]));
         let marks = marks.into_iter().flatten().map(|mark| mark.token);

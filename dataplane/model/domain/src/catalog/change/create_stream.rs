@@ -162,8 +162,7 @@ impl CreateStream {
             created: now,
             status: StreamStatus::Creating,
             mode: self.mode,
-            // Only a pod of release 0.1 trims an internal stream by its retention. Such a pod is replaced long before the
-            // maximum retention ends.
+            // No retention applies to an internal stream, so it states the longest.
             retention_hours: if self.name.is_internal() {
                 quota::RETENTION_HOURS_MAX
             } else {

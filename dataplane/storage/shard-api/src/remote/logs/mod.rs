@@ -312,7 +312,7 @@ impl RemoteLogs {
     }
 }
 
-/// Whether an open log has ever had a record. Earlier releases tell only this.
+/// Whether an open log has ever had a record. Its sequence numbers are then in use, even if the records are trimmed.
 fn is_written(facts: &pb::Facts) -> bool {
     facts.next_ordinal > 0
         && messages::phase_from(facts.phase).is_ok_and(|phase| phase == ShardPhase::Open)

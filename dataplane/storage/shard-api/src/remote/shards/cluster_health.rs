@@ -121,7 +121,7 @@ impl HealthObserver {
                     health.pods.insert(pod, answer.report);
                     health.closed.extend(answer.closed);
                 }
-                Err(why) => drop(health.unreachable.insert(pod, why)),
+                Err(why) => drop(health.unreachable.insert(pod, why.to_string())),
             }
         }
     }

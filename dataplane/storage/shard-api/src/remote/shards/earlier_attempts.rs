@@ -3,7 +3,6 @@
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::shard_state::StoredRun;
-use tonic::Code;
 
 use super::{RemoteShards, append_timeout};
 use crate::append_messages::millis;
@@ -94,10 +93,6 @@ impl LeaderCall for CallAttempt {
             Ok(_) => {
                 let text = "the number of results is not that of the shards";
                 vec![unknown(text.to_owned()); count]
-            }
-            // A pod of an earlier release knows no calls.
-            Err(status) if status.code() == Code::Unimplemented => {
-                vec![pb::FoundRuns::default(); count]
             }
             Err(status) => vec![unknown(describe(&status)); count],
         })

@@ -6,11 +6,9 @@ use anabranch_domain::PodName;
 use anabranch_domain::health::GatewayReport;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use tonic::Code;
 
 use crate::ShardPods;
 use crate::gateway_reports::report_to;
-use crate::pods::earlier_releases;
 use crate::pods::responses::within;
 
 /// An observer has to reach only one of the pods with a copy.
@@ -60,15 +58,7 @@ impl FaultReporter {
 /// Returns `pod` if it has answered.
 async fn deliver(pods: &ShardPods, pod: PodName, report: &GatewayReport) -> Option<PodName> {
     let report = report_to(report);
-    let call = async {
-        let mut client = pods.client(&pod)?;
-        match client.report_faults(report.clone()).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                earlier_releases::report_faults(client, report).await
-            }
-            result => result,
-        }
-    };
+    let call = async { pods.client(&pod)?.report_faults(report).await };
     within(DELIVERY_TIMEOUT, call).await.ok()?;
     Some(pod)
 }

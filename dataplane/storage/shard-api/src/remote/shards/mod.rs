@@ -7,7 +7,6 @@ mod appends;
 mod cluster_health;
 mod earlier_attempts;
 mod fault_reports;
-mod levels;
 mod near_reads;
 mod problems;
 mod read;
@@ -23,7 +22,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
-use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::health::GatewayReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::shard_state::StoredRun;
@@ -240,7 +238,6 @@ impl ShardClient for RemoteShards {
         let request = pb::LocateRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             from: Some(messages::position_to(from)),
-            horizon_ms: 0,
             ..pb::LocateRequest::default()
         };
         let call = self.call_with_freshness(shard, Freshness::Current, |connection, freshness| {
@@ -295,7 +292,6 @@ impl ShardClient for RemoteShards {
         let request = pb::UnreadRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             next_ordinal,
-            horizon_ms: 0,
         };
         let call = self.call_with_retries(shard, None, |connection| {
             let request = request.clone();
@@ -359,10 +355,6 @@ impl ShardClient for RemoteShards {
         let mut all = problems::of_all_pods(&self.pods, catalog).await;
         all.extend(self.missing_keys.problems());
         all
-    }
-
-    async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels {
-        levels::of_all_pods(&self.pods, catalog).await
     }
 
     async fn load_sketch(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch> {

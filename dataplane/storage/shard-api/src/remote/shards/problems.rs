@@ -10,11 +10,8 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::pods::responses::{describe, within};
-use crate::{ServerProblem, ShardPods, messages, proto as pb};
+use crate::{DescribeError, ServerProblem, ShardPods, messages, proto as pb};
 
-/// A status does not wait longer for a pod.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a gateway reports a key that it lacked. The gateway does not learn when the records expire.
 const MISSING_KEY_SHOWN_FOR: Duration = Duration::from_mins(5);
 
@@ -70,10 +67,10 @@ async fn of_pod(pods: &ShardPods, pod: &PodName) -> Vec<ServerProblem> {
         with_problems: true,
         ..pb::DescribeRequest::default()
     };
-    let call = async { pods.client(pod)?.describe(request).await };
-    let mut problems = match within(ANSWER_TIMEOUT, call).await {
+    let mut problems = match pods.describe_pod(pod, request).await {
         Ok(response) => reported(response),
-        Err(status) => vec![ServerProblem::of_unknown_state(&describe(&status))],
+        Err(DescribeError::Unsupported(release)) => vec![ServerProblem::of_release(release)],
+        Err(error) => vec![ServerProblem::of_unknown_state(&error.to_string())],
     };
     for problem in &mut problems {
         problem.pod = Some(pod.clone());

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
-use anabranch_domain::feature_level::PodLevels;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
@@ -184,10 +183,6 @@ impl ShardClient for ServedShards {
         };
         let others = problems_of(&self.registry);
         clock.into_iter().chain(disk).chain(others).collect()
-    }
-
-    async fn feature_levels(&self, _: &Snapshot) -> PodLevels {
-        PodLevels::new()
     }
 
     async fn load_sketch(&self, shard: &Shard, _: Timestamp) -> Option<LoadSketch> {

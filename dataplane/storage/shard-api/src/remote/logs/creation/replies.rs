@@ -45,8 +45,7 @@ pub(super) struct Replies<'a> {
 struct Replica {
     id: ReplicaId,
     log: Option<Log>,
-    /// `None` on a pod of an earlier release.
-    agreement: Option<pb::Agreement>,
+    agreement: pb::Agreement,
     is_granted: bool,
 }
 
@@ -90,7 +89,7 @@ impl Replica {
         Ok(Self {
             id,
             log: log.transpose()?,
-            agreement: state.agreement,
+            agreement: state.agreement.ok_or(Malformed("agreement"))?,
             is_granted: state.is_granted,
         })
     }
@@ -104,7 +103,7 @@ impl Replica {
     }
 
     fn is_acceptor(&self) -> bool {
-        self.agreement.is_some() && self.log.is_none()
+        self.log.is_none()
     }
 }
 
@@ -233,15 +232,9 @@ impl<'a> Replies<'a> {
         let mut others = self.logs().filter(|log| Some(&log.members) != known);
         // A pod that does not answer may have records in the log that would be discarded.
         let abandons_members = others.next().is_some() || (known.is_none() && accepted.is_some());
-        let has_earlier_release = self
-            .replicas
-            .iter()
-            .any(|replica| replica.agreement.is_none());
         let acceptors = pods_of(self.replicas.iter().filter(|replica| replica.is_acceptor()));
         let acceptances_needed = match created {
             Some(_) => 0,
-            // Such pods accept nothing. But attempts that reach all pods want the same members.
-            None if has_earlier_release && self.is_complete() => acceptors.len(),
             None => majority_of(self.pods),
         };
 
@@ -281,9 +274,7 @@ impl<'a> Replies<'a> {
     }
 
     fn agreements(&self) -> impl Iterator<Item = &pb::Agreement> {
-        self.replicas
-            .iter()
-            .filter_map(|replica| replica.agreement.as_ref())
+        self.replicas.iter().map(|replica| &replica.agreement)
     }
 
     fn holder_count(&self, members: &[pb::Replica]) -> usize {
@@ -304,14 +295,10 @@ impl<'a> Replies<'a> {
         members.iter().filter(may_exist).count() >= majority_of(members)
     }
 
-    /// A pod of an earlier release needs no such step, because `Create` replaces its log.
     fn discard_other_than(&self, kept: Option<&Vec<pb::Replica>>) -> Option<Decision> {
-        let replicas = self
-            .replicas
-            .iter()
-            .filter(|replica| replica.agreement.is_some());
-        let mut logs = replicas.clone().filter_map(|replica| replica.log.as_ref());
-        let members = logs.find(|log| Some(&log.members) != kept)?.members.clone();
+        let other = self.logs().find(|log| Some(&log.members) != kept)?;
+        let members = other.members.clone();
+        let replicas = self.replicas.iter();
         let pods = pods_of(replicas.filter(|replica| replica.has_log_of(&members)));
         Some(Decision::Discard { pods, members })
     }

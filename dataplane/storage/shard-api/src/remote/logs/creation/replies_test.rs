@@ -72,10 +72,6 @@ impl Pod {
         self.facts = Some(pb::Facts::default());
         self.with(|state| state.initial_members = members(disks))
     }
-
-    fn of_earlier_release(self) -> Self {
-        self.with(|state| state.agreement = None)
-    }
 }
 
 fn decide(all: [Pod; 3]) -> Decision {
@@ -167,19 +163,4 @@ fn no_replica_is_added_to_a_log_that_is_in_use() {
         change(first.facts.as_mut().expect("a log"));
         assert_eq!(decide([first, empty(11), empty(12)]), Decision::Done);
     }
-}
-
-#[test]
-fn pods_of_an_earlier_release_count_only_if_all_pods_answer() {
-    let earlier = |node| empty(node).of_earlier_release();
-    let all = proposal([empty(10), earlier(11), earlier(12)]);
-    assert_eq!(all.members, members([10, 11, 12]));
-    assert_eq!(all.acceptors, pods(&[0]));
-    assert_eq!(all.acceptances_needed, 1);
-    assert_eq!(decide([empty(10), earlier(11), silent()]), Decision::Wait);
-    let holder = |node| empty(node).with_log([10, 11, ABSENT]);
-    assert_eq!(
-        decide([holder(10), holder(11), earlier(12)]),
-        Decision::Done
-    );
 }

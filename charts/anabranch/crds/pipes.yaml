@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    anabranch.dev/version: 0.6.0
+    anabranch.dev/version: 0.7.0
   name: pipes.anabranch.dev
 spec:
   group: anabranch.dev

@@ -17,8 +17,6 @@ BEGIN, END = "<!-- report: make autoscale-report -->", "<!-- end of report -->"
 OURS = "Anabranch"
 BASELINE = "Mean load"
 RETRIES = ", with retries"
-#: The simulation names the baseline after the commit that had this rule.
-LABELS = {"743f1a3": BASELINE}
 COLOURS = {
     OURS: "#1f6f8b",
     BASELINE: "#6fb7a0",
@@ -31,8 +29,6 @@ COLOURS = {
 
 def main(figures: Path, docs: Path) -> None:
     report = json.loads(figures.read_text())
-    for entry in report["rows"] + report["courses"]:
-        entry["rule"] = LABELS.get(entry["rule"], entry["rule"])
     page = docs / "internals" / "autoscaling-evaluation.md"
     text = page.read_text()
     before, rest = text.split(BEGIN)

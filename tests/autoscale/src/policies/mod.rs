@@ -3,9 +3,9 @@
 mod anabranch;
 mod aws_on_demand;
 mod hpa;
+mod mean_load;
 mod pip_483;
 mod pravega;
-mod released;
 
 use crate::scenario::Scenario;
 use crate::shard::Shard;
@@ -21,8 +21,8 @@ const DELAY_SECS: usize = 2;
 pub(crate) enum Rule {
     /// `anabranch_autoscale`.
     Anabranch,
-    /// The autoscaler of release 0.2.
-    Released,
+    /// The baseline, which scales by the mean load.
+    MeanLoad,
     /// Kinesis on-demand.
     AwsOnDemand,
     /// Pravega's `AutoScaleProcessor`.
@@ -40,10 +40,10 @@ pub(crate) trait Policy {
 }
 
 impl Rule {
-    pub(crate) const OURS: [Self; 2] = [Self::Anabranch, Self::Released];
+    pub(crate) const OURS: [Self; 2] = [Self::Anabranch, Self::MeanLoad];
     pub(crate) const ALL: [Self; 6] = [
         Self::Anabranch,
-        Self::Released,
+        Self::MeanLoad,
         Self::AwsOnDemand,
         Self::Pravega,
         Self::Pip483,
@@ -53,7 +53,7 @@ impl Rule {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Anabranch => "Anabranch",
-            Self::Released => "743f1a3",
+            Self::MeanLoad => "Mean load",
             Self::AwsOnDemand => "AWS on-demand",
             Self::Pravega => "Pravega",
             Self::Pip483 => "PIP-483",
@@ -64,7 +64,7 @@ impl Rule {
     pub(crate) fn start(self, seed: u64, scenario: &Scenario) -> Box<dyn Policy> {
         match self {
             Self::Anabranch => Box::new(anabranch::Anabranch::new(seed, scenario.window.clone())),
-            Self::Released => Box::new(released::Released::new(seed)),
+            Self::MeanLoad => Box::new(mean_load::MeanLoad::new(seed)),
             Self::AwsOnDemand => Box::new(aws_on_demand::AwsOnDemand::new(seed)),
             Self::Pravega => Box::new(pravega::Pravega::new()),
             Self::Pip483 => Box::new(pip_483::Pip483::new()),

@@ -1,4 +1,4 @@
-//! The autoscaler of release 0.2, with its default settings. It counts retries as load, sees no peaks and no consumers,
+//! The baseline: a rule that scales by the mean load. It counts retries as load, sees no peaks and no consumers,
 //! and merges after 15 minutes.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -19,7 +19,7 @@ const WINDOW_SECS: usize = 900;
 const FACTOR_MAX: usize = 16;
 
 #[derive(Default)]
-pub(crate) struct Released {
+pub(crate) struct MeanLoad {
     phase: usize,
     loads: HashMap<ShardId, Load>,
     boundaries: BTreeMap<HashKey, Boundary>,
@@ -101,7 +101,7 @@ impl Load {
     }
 }
 
-impl Released {
+impl MeanLoad {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             phase: (seed % SCRAPE_SECS as u64) as usize,
@@ -237,7 +237,7 @@ impl Released {
     }
 }
 
-impl super::Policy for Released {
+impl super::Policy for MeanLoad {
     fn tick(&mut self, stream: &mut SimulatedStream, second: usize) {
         if second % SCRAPE_SECS != self.phase {
             return;

@@ -43,7 +43,7 @@ struct ServerState {
     requests_before_conflict: Option<usize>,
     /// An object whose patches it refuses.
     forbidden: Option<String>,
-    /// Whether it drops `spec.archive`, as with the CRDs of `743f1a3`.
+    /// Whether it drops `spec.archive`, as a CRD without that field does.
     has_old_crds: bool,
     patches: usize,
 }

@@ -8,7 +8,7 @@ use anabranch_catalog_kube::{Archiving, with_causes};
 use anabranch_domain::ShardUid;
 use anabranch_domain::tiering::Archive;
 use anabranch_process::{Clock as _, SystemClock};
-use anabranch_shard_api::{ArchiveCheck, ShardClient as _, with_serving_pods};
+use anabranch_shard_api::{ArchiveCheck, with_serving_pods};
 use futures_util::stream::{self, StreamExt as _};
 use tokio::time::sleep;
 use tracing::{debug, info, instrument, warn};

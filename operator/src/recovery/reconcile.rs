@@ -125,7 +125,7 @@ impl RecoveryController {
 
         // A stream may run beside the records of an earlier stream with its name.
         let all_orphans = orphans(&volumes, &in_use, &origins);
-        for running in streams {
+        for running in &streams {
             let name = running.object.name_any();
             let text = earlier_records(running, &all_orphans, &volumes, pools)
                 .or_else(|| late_claim(&restored, &name, running.name.as_str()));

@@ -17,9 +17,9 @@ use anabranch_catalog::{
     BackupReport, Catalog, CatalogError, RecoveryNeeded, StatusSource, effective_limits,
 };
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find};
+use anabranch_domain::StreamName;
 use anabranch_domain::catalog::{Account, Change, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
-use anabranch_domain::{PodName, StreamName};
 use anabranch_process::Clock;
 use arc_swap::ArcSwapOption;
 use futures_util::future::BoxFuture;

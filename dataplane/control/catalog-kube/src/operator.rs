@@ -18,7 +18,6 @@ use std::sync::Arc;
 
 use anabranch_catalog::{Catalog, CatalogError};
 use anabranch_crds::DataStream;
-use anabranch_domain::PodName;
 use anabranch_domain::catalog::{Change, Snapshot, Stream};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;

@@ -24,7 +24,7 @@ pub mod tasks;
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Change, ChangeError, Snapshot, Stream};
-use anabranch_domain::{PodName, ShardId, StreamName, Timestamp};
+use anabranch_domain::{ShardId, StreamName, Timestamp};
 use anabranch_store::StoreError;
 pub use autoscaler::Autoscaler;
 pub use backup_report::{BackupReport, BackupState, PartialRestore};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Change, Handover, Snapshot, Stream, StreamStatus};
-use anabranch_domain::{PodName, ShardId, StreamName, StreamUid, Timestamp};
+use anabranch_domain::{ShardId, StreamName, StreamUid, Timestamp};
 use anabranch_shard_api::ShardLogs;
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;

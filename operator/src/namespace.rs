@@ -294,7 +294,7 @@ impl Namespace {
 
         if let Some(backup) = &backup {
             backup.note_restore(&clock).await;
-            let archives = ArchiveController::new(Arc::clone(&context), Arc::clone(&shards));
+            let archives = ArchiveController::new(Arc::clone(&context));
             tasks.spawn("archive controller", archives.run());
         }
 

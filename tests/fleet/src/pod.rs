@@ -65,7 +65,7 @@ impl Pod {
     pub(crate) fn describe(
         &self,
         groups: &Groups,
-        request: &pb::DescribeRequest,
+        request: pb::DescribeRequest,
     ) -> pb::DescribeResponse {
         let used_bytes = LOG_BYTES * self.logs.len() as u64;
         let mut response = pb::DescribeResponse {

@@ -34,7 +34,10 @@ impl PodService {
             // On the wire, a stream of one message is the same as a unary response.
             "Commands" => self.unary(request, commands).await,
             "Probe" => self.unary(request, probe).await,
-            "Describe" => self.unary(request, describe).await,
+            "Describe" => {
+                self.unary(request, |fleet, pod, asked| describe(fleet, pod, *asked))
+                    .await
+            }
             "ListLogs" => {
                 self.unary(request, |fleet, pod, &()| {
                     fleet.pods[pod].list_logs(&fleet.groups)
@@ -98,7 +101,7 @@ fn probe(_: &mut Fleet, _: &str, request: &pb::ProbeMessage) -> pb::ProbeMessage
     request.clone()
 }
 
-fn describe(fleet: &mut Fleet, pod: &str, request: &pb::DescribeRequest) -> pb::DescribeResponse {
+fn describe(fleet: &mut Fleet, pod: &str, request: pb::DescribeRequest) -> pb::DescribeResponse {
     let mut response = fleet.pods[pod].describe(&fleet.groups, request);
     response.silent_peers = fleet.silent_peers(pod);
     response

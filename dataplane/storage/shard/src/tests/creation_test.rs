@@ -1,7 +1,6 @@
 //! Tests the creation, closing and activation of logs on real pods, some of which are silent.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use anabranch_domain::catalog::{Shard, ShardStatus, Stream};

@@ -1,6 +1,5 @@
 //! Tests the feed between a gateway and the pods: three pods over real sockets.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;

@@ -69,7 +69,6 @@ spec:
             {{- if .Values.tls.only }}
             # Only for `kubectl port-forward`, whose tunnel ends inside of the pod.
             - --listen=127.0.0.1:4567
-            - --console-tls-listen={{ include "anabranch.listenHost" . }}:9568
             {{- else }}
             - --listen={{ include "anabranch.listenHost" . }}:4567
             {{- end }}
@@ -83,6 +82,7 @@ spec:
             - --tls-listen={{ include "anabranch.listenHost" . }}:4568
             - --tls-cert=/etc/anabranch/tls/tls.crt
             - --tls-key=/etc/anabranch/tls/tls.key
+            - --console-tls-listen={{ include "anabranch.listenHost" . }}:9568
             {{- end }}
             {{- if .Values.allowAnonymous }}
             - --allow-anonymous
@@ -123,13 +123,12 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
-            {{- if .Values.tls.only }}
-            - {name: console, containerPort: 9568}
-            {{- else }}
+            {{- if not .Values.tls.only }}
             - {name: kinesis, containerPort: 4567}
             {{- end }}
             {{- if .Values.tls.secretName }}
             - {name: kinesis-tls, containerPort: 4568}
+            - {name: console, containerPort: 9568}
             {{- end }}
             - {name: admin, containerPort: 9567}
           {{- include "anabranch.probes" . | nindent 10 }}

@@ -159,11 +159,6 @@ def test_restricted_peers_do_not_exclude_own_pods(names):
     found.check(required() + scrapes, forbidden() + outsiders() + ["stranger prometheus 9090", "prometheus shard 4569"])
 
 
-def test_with_a_certificate_the_console_has_a_port_with_tls():
-    found = network({"networkPolicy": RESTRICTED, "tls": {"secretName": "it"}})
-    found.check([*required(), "monitoring gateway 9568"], forbidden() + flows("shop stranger", "gateway", "9568"))
-
-
 def test_with_only_tls_the_plain_port_is_closed():
     found = network({"networkPolicy": RESTRICTED, "tls": {"secretName": "it", "only": True}})
     closed = [*flows("shop worker", "gateway", "4567"), *flows("shop stranger", "gateway", "9568")]

@@ -69,6 +69,7 @@ spec:
             {{- if .Values.tls.only }}
             # Only for `kubectl port-forward`, whose tunnel ends inside of the pod.
             - --listen=127.0.0.1:4567
+            - --console-tls-listen={{ include "anabranch.listenHost" . }}:9568
             {{- else }}
             - --listen={{ include "anabranch.listenHost" . }}:4567
             {{- end }}
@@ -82,7 +83,6 @@ spec:
             - --tls-listen={{ include "anabranch.listenHost" . }}:4568
             - --tls-cert=/etc/anabranch/tls/tls.crt
             - --tls-key=/etc/anabranch/tls/tls.key
-            - --console-tls-listen={{ include "anabranch.listenHost" . }}:9568
             {{- end }}
             {{- if .Values.allowAnonymous }}
             - --allow-anonymous
@@ -123,12 +123,13 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
-            {{- if not .Values.tls.only }}
+            {{- if .Values.tls.only }}
+            - {name: console, containerPort: 9568}
+            {{- else }}
             - {name: kinesis, containerPort: 4567}
             {{- end }}
             {{- if .Values.tls.secretName }}
             - {name: kinesis-tls, containerPort: 4568}
-            - {name: console, containerPort: 9568}
             {{- end }}
             - {name: admin, containerPort: 9567}
           {{- include "anabranch.probes" . | nindent 10 }}

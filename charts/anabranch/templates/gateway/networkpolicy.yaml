@@ -28,7 +28,7 @@ spec:
         {{- end }}
         - podSelector: {matchLabels: {app.kubernetes.io/name: anabranch, app.kubernetes.io/component: function}}
       {{- end }}
-    {{- include "anabranch.adminIngress" (list . (and .Values.tls.secretName "console")) | nindent 4 }}
+    {{- include "anabranch.adminIngress" (list . (and .Values.tls.only "console")) | nindent 4 }}
     # A gateway that is cut off from the shard pods asks the others whether they are too.
     - ports: [{port: admin, protocol: TCP}]
       from:

@@ -48,6 +48,24 @@ def test_the_validity_of_the_certificate_is_a_metric(tls, certificate):
         assert f'anabranch_certificate_{name}_timestamp_seconds{{certificate="api"}} {seconds}\n' in text
 
 
+@pytest.mark.parametrize("http2", [False, True])
+def test_the_console_is_served_over_tls(tls, certificate, http2):
+    secure = f"https://127.0.0.1:{tls.admin_port}"
+    context = ssl.create_default_context(cafile=str(certificate[0]))
+    with httpx.Client(verify=context, http2=http2, trust_env=False, headers={"x-console": "1"}) as client:
+        for method, path in (("GET", "/console/?a=b"), ("POST", "/console/api/session")):
+            response = client.request(method, tls.admin + path)
+            assert (response.status_code, response.headers["location"]) == (307, secure + path)
+        assert client.post(f"{secure}/console/api/ListStreamStatus", json={}, headers={"origin": secure}).status_code == 200
+        assert client.get(f"{secure}/readyz").status_code == 200
+    k.eventually(lambda: f"{secure}/console/" in tls.log(), what="the address in the log")
+
+
+def test_a_proxy_with_tls_is_not_redirected(tls):
+    response = httpx.get(f"{tls.admin}/console/api/session", headers={"x-forwarded-proto": "https"}, trust_env=False)
+    assert response.status_code == 200
+
+
 @pytest.mark.parametrize(("offered", "chosen"), [(["h2", "http/1.1"], "h2"), (["http/1.1"], "http/1.1"), (["h2"], "h2")])
 def test_alpn_chooses_the_protocol(tls, certificate, offered, chosen):
     import socket

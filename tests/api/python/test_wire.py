@@ -153,7 +153,7 @@ def test_a_content_type_may_carry_parameters(wire):
 
 
 def test_cors_of_a_request(wire):
-    answer = wire.json("ListStreams", {}, Origin="https://example.com")
+    answer = wire.json("ListStreams", {}, Origin="http://localhost:3000")
     assert answer.headers["access-control-allow-origin"] == "*"
     assert (
         answer.headers["access-control-expose-headers"]
@@ -166,7 +166,7 @@ def test_cors_preflight(wire):
     answer = wire.request(
         "OPTIONS",
         headers={
-            "Origin": "https://example.com",
+            "Origin": "http://localhost:3000",
             "Access-Control-Request-Headers": "x-amz-target",
             "Access-Control-Request-Method": "POST",
         },

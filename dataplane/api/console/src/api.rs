@@ -114,10 +114,10 @@ pub(crate) async fn guard(
     request: Request,
     next: Next,
 ) -> Response {
-    let console = &state.console;
+    let gateway = &state.console.gateway;
     let headers = request.headers();
-    let is_anonymous = console.gateway.authenticator.anonymous_caller().is_some();
-    if let Err(denial) = console.hosts.check(request.uri(), headers, is_anonymous) {
+    let is_anonymous = gateway.authenticator.anonymous_caller().is_some();
+    if let Err(denial) = gateway.hosts.check(request.uri(), headers, is_anonymous) {
         return refused(&denial);
     }
     if !matches!(*request.method(), Method::GET | Method::HEAD) && !headers.contains_key(OWN_HEADER)

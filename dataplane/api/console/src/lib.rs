@@ -11,9 +11,9 @@
 //! **Invariant:** the console can do nothing that the API of the gateway does not allow the same user, or the holder of
 //! the admin key for a call that this key has signed.
 
+mod admin_port;
 mod api;
 mod decoded;
-mod origin;
 mod outage_sessions;
 mod pages;
 mod reviews;
@@ -23,13 +23,13 @@ mod yaml;
 
 use std::sync::Arc;
 
+pub use admin_port::{guard_metrics, redirect_to_tls};
 use anabranch_access::Caller;
 use anabranch_gateway::Gateway;
 use axum::response::Redirect;
 use axum::routing::{get, post};
 use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
-pub use origin::Hosts;
 use outage_sessions::OutageSessions;
 use reviews::Reviews;
 pub use trial::{PipeTrials, Trial, TriedRecord};
@@ -39,7 +39,6 @@ pub struct Console {
     pub gateway: Arc<Gateway>,
     /// Whether the console denies all changes.
     pub is_read_only: bool,
-    pub hosts: Hosts,
     /// The port of the Kinesis API, for the commands that users copy.
     pub api_port: u16,
     /// Checks Kubernetes tokens. `None` outside of a cluster.

@@ -12,9 +12,11 @@
 //! before that refusal.
 
 mod cors;
+mod origin;
 mod response;
 
 pub use cors::{cors_headers, is_preflight};
+pub use origin::Hosts;
 pub use response::Response;
 
 use crate::action::Action;

@@ -26,7 +26,7 @@ pub use handler::RequestHandler;
 pub use internal_tls::{
     InternalTls, InternalTlsArgs, InternalTlsMode, InternalTlsOptions, Io, connector_for, incoming,
 };
-pub use listener::{ClientTimeouts, Connections};
+pub use listener::{ClientTimeouts, Connections, Protocols};
 pub use log_limit::LogLimit;
 pub use loss::is_handshake_lost;
 pub use rpc_stream::{

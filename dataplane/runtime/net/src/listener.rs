@@ -25,6 +25,7 @@ use crate::handler::RequestHandler;
 use crate::head_timeout::HeadTimer;
 use crate::idle_timeout::IdleTimeout;
 use crate::internal_tls::Io;
+use crate::internal_tls::incoming::TLS_HANDSHAKE;
 use crate::tls::TlsFiles;
 use crate::watched_file::WatchedFile;
 
@@ -51,6 +52,51 @@ pub struct ClientTimeouts {
     pub request_head_max: Duration,
     /// Without a byte in either direction.
     pub idle_max: Duration,
+}
+
+/// Whether a port speaks TLS, and what handles its requests.
+#[derive(Clone)]
+pub enum Protocols {
+    Plain(RequestHandler),
+    Tls(RequestHandler, Arc<WatchedFile<TlsFiles>>),
+    /// The first byte of a connection selects the handler.
+    Both {
+        plain: RequestHandler,
+        secure: RequestHandler,
+        certificate: Arc<WatchedFile<TlsFiles>>,
+    },
+}
+
+impl Protocols {
+    /// TLS if there is a certificate, and otherwise plain text.
+    pub fn only(handler: RequestHandler, certificate: Option<Arc<WatchedFile<TlsFiles>>>) -> Self {
+        match certificate {
+            Some(certificate) => Self::Tls(handler, certificate),
+            None => Self::Plain(handler),
+        }
+    }
+
+    async fn serve(self, socket: TcpStream, connections: &Connections) {
+        let (handler, certificate) = match self {
+            Self::Plain(handler) => (handler, None),
+            Self::Tls(handler, certificate) => (handler, Some(certificate)),
+            Self::Both {
+                plain,
+                secure,
+                certificate,
+            } => {
+                let mut first = [0];
+                match timeout(TLS_HANDSHAKE_MAX, socket.peek(&mut first)).await {
+                    Ok(Ok(1)) if first[0] == TLS_HANDSHAKE => (secure, Some(certificate)),
+                    _ => (plain, None),
+                }
+            }
+        };
+        match certificate {
+            None => serve_connection(Box::new(socket), handler, connections).await,
+            Some(tls) => serve_tls(socket, handler, &tls, connections).await,
+        }
+    }
 }
 
 /// Connections of several listeners that share one limit.
@@ -86,28 +132,28 @@ impl Connections {
         handler: RequestHandler,
         tls: Option<Arc<WatchedFile<TlsFiles>>>,
     ) -> BoxFuture<'static, ()> {
-        Box::pin(self.accept_until_stop(listener, handler, tls))
+        self.serve_protocols(listener, Protocols::only(handler, tls))
     }
 
-    async fn accept_until_stop(
+    /// Like [`Self::serve`], for a port that may speak both plain text and TLS.
+    pub fn serve_protocols(
         self,
         listener: TcpListener,
-        handler: RequestHandler,
-        tls: Option<Arc<WatchedFile<TlsFiles>>>,
-    ) {
+        protocols: Protocols,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(self.accept_until_stop(listener, protocols))
+    }
+
+    async fn accept_until_stop(self, listener: TcpListener, protocols: Protocols) {
         while let Some(socket) = self.accept(&listener).await {
             let Some(slot) = self.slot().await else {
                 return;
             };
             let connections = self.clone();
-            let handler = handler.clone();
-            let tls = tls.clone();
+            let protocols = protocols.clone();
             self.tasks.spawn(async move {
                 let _slot = slot;
-                match tls {
-                    None => serve_connection(Box::new(socket), handler, &connections).await,
-                    Some(tls) => serve_tls(socket, handler, &tls, &connections).await,
-                }
+                protocols.serve(socket, &connections).await;
             });
         }
     }

@@ -39,15 +39,6 @@ impl Admin {
         self.router().merge(pages)
     }
 
-    /// Like [`Admin::service_with`]. `/healthz` fails while `liveness` returns a reason to restart the process.
-    pub fn service_with_liveness(
-        self,
-        pages: AdminPages,
-        liveness: impl Fn() -> Result<(), String> + Clone + Send + Sync + 'static,
-    ) -> Router {
-        self.router_with(liveness).merge(pages)
-    }
-
     /// A page without a body. Its status is 204 while `holds` returns true, and 503 otherwise.
     pub fn condition_page(
         path: &str,
@@ -67,7 +58,8 @@ impl Admin {
         self.router_with(|| Ok(()))
     }
 
-    fn router_with(
+    /// `/healthz` fails while `liveness` returns a reason to restart the process.
+    pub fn router_with(
         self,
         liveness: impl Fn() -> Result<(), String> + Clone + Send + Sync + 'static,
     ) -> Router {

@@ -19,7 +19,9 @@ use anabranch_channels::Channels;
 use anabranch_client::command::{Failure, Outcome};
 use anabranch_console::TokenReviewer;
 use anabranch_gateway::{Gateway, Services};
-use anabranch_net::{CertificateMetrics, Connections, TlsFiles, WatchedFile, connector_for, grpc};
+use anabranch_net::{
+    CertificateMetrics, Connections, Protocols, TlsFiles, WatchedFile, connector_for, grpc,
+};
 use anabranch_process::{
     Admin, AdminPages, SystemClock, SystemEntropy, Tasks, run_main, stop_signal,
 };
@@ -100,6 +102,7 @@ async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
     let gateway = Arc::new(gateways::gateway(
         &services,
         authenticator,
+        &options.listeners,
         resources,
         body_bytes,
     ));
@@ -397,13 +400,17 @@ async fn serve_admin(
     certificate: Option<Certificate>,
     process: &Process,
 ) -> anyhow::Result<()> {
-    let (plain, secure) = match options.console_tls_listen {
-        Some(_) => (reach.page(), console),
-        None => (console.merge(reach.page()), AdminPages::new()),
+    let listeners = &options.listeners;
+    let (shared, apart) = match options.console_tls_listen {
+        Some(_) => (AdminPages::new(), console),
+        None => (console, AdminPages::new()),
     };
-    for (address, pages, tls) in [
-        (options.listeners.admin_listen.address(), plain, None),
-        (options.console_tls_listen, secure, certificate),
+    let admin = admin.service_with(reach.page());
+    let admin_port = gateways::admin_port(listeners, admin.clone(), shared, certificate.clone());
+    let console_port = Protocols::only(admin.merge(apart).into(), certificate);
+    for (address, protocols) in [
+        (listeners.admin_listen.address(), admin_port),
+        (options.console_tls_listen, console_port),
     ] {
         let Some(address) = address else {
             continue;
@@ -413,10 +420,10 @@ async fn serve_admin(
             options.resources.client_timeouts(),
             process.requests.stop_token(),
         );
-        let service = admin.clone().service_with(pages).into();
-        process
-            .requests
-            .spawn_graceful("admin listener", connections.serve(listener, service, tls));
+        process.requests.spawn_graceful(
+            "admin listener",
+            connections.serve_protocols(listener, protocols),
+        );
     }
     Ok(())
 }

@@ -16,9 +16,7 @@ use anabranch_domain::PodName;
 use anabranch_net::{
     CertificateMetrics, ConnectionMetrics, Connector, connector_for, grpc, incoming,
 };
-use anabranch_process::{
-    AdminPages, Clock as _, SystemClock, SystemEntropy, run_main, stop_signal,
-};
+use anabranch_process::{Clock as _, SystemClock, SystemEntropy, run_main, stop_signal};
 use anabranch_raft::Peers;
 use anabranch_shard::{
     Elections, ServedShards, ShardLimits, ShardManifest, ShardRegistry, StoreMetrics, Throttles,
@@ -247,7 +245,7 @@ async fn serve_admin(
     let mut admin = shards::admin(&pod.shards, metrics);
     let readiness = Readiness::guard(&mut admin);
     if let Some(address) = options.admin_listen.address() {
-        let service = admin.service_with_liveness(AdminPages::new(), shards::liveness(&pod.shards));
+        let service = admin.router_with(shards::liveness(&pod.shards));
         let requests = &pod.process.requests;
         let connections = admin_connections(ADMIN_TIMEOUTS, requests.stop_token());
         let serving = connections.serve(bind(address).await?, service.into(), None);

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use anabranch_console::{Console, PipeTrials, TokenReviewer};
+use anabranch_console::{Console, PipeTrials, TokenReviewer, guard_metrics, redirect_to_tls};
 use anabranch_gateway::{Authenticator, BodyBudget, Gateway, PutAdmission, Services};
-use anabranch_net::{CertificateMetrics, TlsFiles, WatchedFile};
+use anabranch_net::{CertificateMetrics, Protocols, TlsFiles, WatchedFile};
 use anabranch_process::{AdminPages, Tasks};
 use anabranch_wire::constraint::Bounds;
 
@@ -15,6 +15,7 @@ use crate::options::{ConsoleMode, ListenerOptions, ResourceOptions, TlsOptions};
 pub(crate) fn gateway(
     services: &Arc<Services>,
     authenticator: Authenticator,
+    listeners: &ListenerOptions,
     resources: &ResourceOptions,
     body_bytes: usize,
 ) -> Gateway {
@@ -23,6 +24,7 @@ pub(crate) fn gateway(
         admin_key: None,
         services: Arc::clone(services),
         authenticator,
+        hosts: listeners.hosts(),
         bounds: Bounds {
             put_records_count: limits.put_records_count.map(|count| count as usize),
             get_records_limit: limits.get_records_count.map(i64::from),
@@ -47,12 +49,29 @@ pub(crate) fn console(
     let console = Console {
         gateway: Arc::clone(gateway),
         is_read_only: listeners.console == ConsoleMode::ReadOnly,
-        hosts: listeners.console_hosts.clone().unwrap_or_default(),
         api_port,
         tokens,
         trials,
     };
     console.router()
+}
+
+/// What the admin port serves: `admin` with and without TLS, and the console only with TLS if there is a certificate.
+pub(crate) fn admin_port(
+    listeners: &ListenerOptions,
+    admin: AdminPages,
+    console: AdminPages,
+    certificate: Option<Arc<WatchedFile<TlsFiles>>>,
+) -> Protocols {
+    let admin = guard_metrics(admin, listeners.hosts());
+    match certificate.filter(|_| console.has_routes()) {
+        None => Protocols::Plain(admin.merge(console).into()),
+        Some(certificate) => Protocols::Both {
+            plain: admin.clone().merge(redirect_to_tls(console.clone())).into(),
+            secure: admin.merge(console).into(),
+            certificate,
+        },
+    }
 }
 
 /// The certificate of the listeners with TLS. It is reloaded when its files change.

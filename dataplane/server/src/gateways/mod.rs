@@ -26,7 +26,7 @@ use anabranch_shard_api::{
 use prometheus::Registry;
 
 pub(crate) use authentication::{authenticator, web_identity};
-pub(crate) use front_end::{console, gateway, watch_certificate};
+pub(crate) use front_end::{admin_port, console, gateway, watch_certificate};
 
 use crate::process::Process;
 

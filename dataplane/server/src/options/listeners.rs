@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use anabranch_wire::protocol::Hosts;
 use clap::Args;
 
 use super::InvalidOptions;
@@ -31,7 +32,7 @@ pub struct ListenerOptions {
     #[arg(long, value_name = "HOST:PORT", env = "ANABRANCH_ADMIN_LISTEN", default_value = "127.0.0.1:9567", value_parser = parse_optional_listen)]
     pub admin_listen: OptionalListen,
 
-    /// The console at the admin address, under /console/: users sign in with an access key, and can do what it allows
+    /// The console at the admin address, under /console/, over TLS if there is a certificate: users sign in with an access key, and can do what it allows
     #[arg(
         long,
         value_name = "on|read-only|off",
@@ -41,9 +42,9 @@ pub struct ListenerOptions {
     )]
     pub console: ConsoleMode,
 
-    /// Public DNS names of the console, such as that of an Ingress, separated by commas; *.example.com and * match several
+    /// Public DNS names of the console, and of web pages that may call an anonymous server, separated by commas; *.example.com and * match several
     #[arg(long, value_name = "NAMES", env = "ANABRANCH_CONSOLE_HOSTS")]
-    pub console_hosts: Option<anabranch_console::Hosts>,
+    pub console_hosts: Option<Hosts>,
 }
 
 /// What users can do in the console.
@@ -75,6 +76,10 @@ impl ListenerOptions {
             return Err(InvalidOptions(message.to_owned()));
         }
         Ok(())
+    }
+
+    pub(crate) fn hosts(&self) -> Hosts {
+        self.console_hosts.clone().unwrap_or_default()
     }
 
     /// `None` if there is no TLS listener.

@@ -10,7 +10,7 @@ use anabranch_catalog::{Autoscaler, Executor, Reconciler, manifests};
 use anabranch_client::{Credentials, Endpoint, Kinesis};
 use anabranch_consumers::{ConsumerLag, ConsumerMonitor, known_lags};
 use anabranch_gateway::{AdminKey, Authenticator, Gateway, admin_key_file};
-use anabranch_net::{CertificateMetrics, Connections};
+use anabranch_net::{CertificateMetrics, Connections, TlsFiles, WatchedFile};
 use anabranch_pipes::local::LocalFunctions;
 use anabranch_process::{AdminPages, Entropy, StateCache, TaskFailure, Tasks};
 use anabranch_queues::QueueMonitor;
@@ -98,7 +98,7 @@ impl RunningServer {
         server.start_background_tasks(options, components);
         server.start_controllers(components);
 
-        server
+        let certificate = server
             .serve_tls(options, &gateway, &components.metrics)
             .await?;
         let trials = LocalTrials::new(
@@ -113,7 +113,9 @@ impl RunningServer {
             None,
             Some(Arc::new(trials)),
         );
-        server.serve_admin(options, components, console).await?;
+        server
+            .serve_admin(options, components, console, certificate)
+            .await?;
         let serving = server
             .connections
             .clone()
@@ -256,14 +258,15 @@ impl RunningServer {
         self.process.background.spawn("shard settings", applying);
     }
 
+    /// Returns the certificate, if there is one.
     async fn serve_tls(
         &mut self,
         options: &StandaloneOptions,
         gateway: &Arc<Gateway>,
         registry: &Registry,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Option<Arc<WatchedFile<TlsFiles>>>> {
         let Some(tls) = options.listeners.tls() else {
-            return Ok(());
+            return Ok(None);
         };
         let metrics = CertificateMetrics::register(registry)?;
         let certificate = gateways::watch_certificate(tls, metrics, &self.process.background)?;
@@ -271,11 +274,11 @@ impl RunningServer {
         self.listening_tls = Some(listener.local_addr()?);
         let service = Arc::clone(gateway).service();
         let connections = self.connections.clone();
-        let serving = connections.serve(listener, service, Some(certificate));
+        let serving = connections.serve(listener, service, Some(Arc::clone(&certificate)));
         self.process
             .requests
             .spawn_graceful("TLS listener", serving);
-        Ok(())
+        Ok(Some(certificate))
     }
 
     async fn serve_admin(
@@ -283,6 +286,7 @@ impl RunningServer {
         options: &StandaloneOptions,
         components: &Components,
         console: AdminPages,
+        certificate: Option<Arc<WatchedFile<TlsFiles>>>,
     ) -> anyhow::Result<()> {
         let Some(address) = options.listeners.admin_listen.address() else {
             return Ok(());
@@ -309,13 +313,14 @@ impl RunningServer {
             }
         });
 
-        let service = admin.service_with_liveness(console, shards::liveness(&components.shards));
+        let admin = admin.router_with(shards::liveness(&components.shards));
+        let protocols = gateways::admin_port(&options.listeners, admin, console, certificate);
         let requests = &self.process.requests;
         let connections =
             admin_connections(options.resources.client_timeouts(), requests.stop_token());
         requests.spawn_graceful(
             "admin listener",
-            connections.serve(listener, service.into(), None),
+            connections.serve_protocols(listener, protocols),
         );
         Ok(())
     }
@@ -324,14 +329,15 @@ impl RunningServer {
     pub(super) fn log_ready(&self, options: &StandaloneOptions) {
         self.is_started.store(true, Ordering::Relaxed);
         let data_dir = options.storage.data_dir.display();
+        let scheme = self.listening_tls.map_or("http", |_| "https");
         let console = self
             .listening_admin
             .filter(|_| options.listeners.console != ConsoleMode::Off)
             .map(|admin| {
                 if admin.ip().is_unspecified() {
-                    format!("http://localhost:{}/console/", admin.port())
+                    format!("{scheme}://localhost:{}/console/", admin.port())
                 } else {
-                    format!("http://{admin}/console/")
+                    format!("{scheme}://{admin}/console/")
                 }
             });
         info!(
@@ -403,6 +409,7 @@ fn gateway(
     let common = gateways::gateway(
         &components.services,
         authenticator,
+        &options.listeners,
         &options.resources,
         options.body_bytes_max(),
     );

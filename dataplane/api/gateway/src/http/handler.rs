@@ -11,7 +11,7 @@ use anabranch_access::Caller;
 use anabranch_net::RequestHandler;
 use anabranch_process::Overload;
 use anabranch_wire::constraint::Bounds;
-use anabranch_wire::protocol::{self, Head};
+use anabranch_wire::protocol::{self, Head, Hosts};
 use anabranch_wire::service::{self, Service, ServiceCall};
 use anabranch_wire::sigv4::{self, RequestHead};
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind, aws_chunked, decode_within};
@@ -35,6 +35,8 @@ use crate::services::Services;
 pub struct Gateway {
     pub services: Arc<Services>,
     pub authenticator: Authenticator,
+    /// The public names that browsers may use.
+    pub hosts: Hosts,
     /// Allows all own operations, and is the only key that changes pipes.
     pub admin_key: Option<AdminKey>,
     /// Memory budget for request bodies.
@@ -108,6 +110,16 @@ impl Gateway {
         match operations::dispatch(&self.services, caller, Codec::Json, request, client).await? {
             operations::OperationOutput::Body(body) => Ok(body),
             operations::OperationOutput::EventStream(_) => Err(unknown()),
+        }
+    }
+
+    /// Keeps pages of other sites from an anonymous server. With keys, every origin may call, as on AWS.
+    fn check_site(&self, parts: &Parts) -> Result<(), ApiError> {
+        match self.authenticator.anonymous_caller() {
+            Some(_) => self
+                .hosts
+                .check_open(&parts.method, &parts.uri, &parts.headers),
+            None => Ok(()),
         }
     }
 
@@ -261,9 +273,17 @@ async fn handle(gateway: Arc<Gateway>, request: Request<Body>) -> Response<Body>
 async fn serve(gateway: Arc<Gateway>, request: Request<Body>, id: RequestId) -> Response<Body> {
     let started = Instant::now();
     let (parts, body) = request.into_parts();
-    let head = head(&parts);
+    let mut head = head(&parts);
     let mut summary = RequestSummary::default();
-    let response = match gateway.process(&parts, &head, body, &mut summary).await {
+    let result = if let Err(denial) = gateway.check_site(&parts) {
+        // Without an origin, the response gets no CORS headers.
+        head.origin = None;
+        summary.error = Some(denial.kind);
+        Err(protocol::Response::error(Codec::Json, &denial))
+    } else {
+        gateway.process(&parts, &head, body, &mut summary).await
+    };
+    let response = match result {
         Ok((codec, output)) => respond::success(summary.action, codec, output),
         Err(response) => respond::complete(response, &head),
     };

@@ -26,7 +26,7 @@ const HANDSHAKES_MAX: usize = 512;
 /// Interval between log lines about refused connections. A refused client retries ten times a second.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// First byte of a TLS handshake. HTTP/2 without TLS starts with `P`.
-const TLS_HANDSHAKE: u8 = 22;
+pub(crate) const TLS_HANDSHAKE: u8 = 22;
 
 /// A connection that may be served.
 struct Accepted {

@@ -10,10 +10,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use anabranch_wire::protocol::Hosts;
 use axum::Router;
 use axum::body::Body;
+use axum::extract::Request;
 use axum::extract::connect_info::Connected;
 use axum::http::{Response, StatusCode};
+use axum::middleware::{self, Next};
 use axum::serve::IncomingStream;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -91,7 +94,9 @@ impl FunctionHost {
         Box::pin(async move {
             let _closes = self.closed.clone().drop_guard();
             let serve = |listener: TcpListener, routes: Router<Arc<Self>>| {
-                let routes = routes.with_state(Arc::clone(&self));
+                let routes = routes
+                    .layer(middleware::from_fn(deny_other_sites))
+                    .with_state(Arc::clone(&self));
                 let service = routes.into_make_service_with_connect_info::<Connection>();
                 axum::serve(listener, service).into_future()
             };
@@ -168,6 +173,16 @@ impl FunctionHost {
             changed.await;
         }
     }
+}
+
+/// These APIs have no keys and hand out records, so a page in the developer's browser must not reach them.
+async fn deny_other_sites(request: Request, next: Next) -> Response<Body> {
+    let checked = Hosts::default().check_open(request.method(), request.uri(), request.headers());
+    if checked.is_err() {
+        let message = "Pages of other sites may not call this API";
+        return error_response(StatusCode::FORBIDDEN, "AccessDenied", message);
+    }
+    next.run(request).await
 }
 
 /// A UUID of version 4.

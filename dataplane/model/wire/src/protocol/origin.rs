@@ -1,20 +1,21 @@
 //! Denies requests that another site makes in a user's browser. Pure.
 //!
 //! Without a sign-in, a site could point its own DNS name at this server (DNS rebinding), and its pages would have the same
-//! origin as the console. So the name in `Host` must then be one that no stranger controls. With a sign-in, any name works,
+//! origin as the server. So the name in `Host` must then be one that no stranger controls. With a sign-in, any name works,
 //! because the browser sends the cookie only to the name that set it.
 
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use anabranch_wire::{ApiError, ErrorKind};
-use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Uri, header};
+use http::uri::Authority;
+use http::{HeaderMap, Method, Uri, header};
+
+use crate::error::{ApiError, ErrorKind};
 
 /// The public DNS has no names below these.
 const PRIVATE_SUFFIXES: [&str; 4] = [".localhost", ".internal", ".svc", ".svc.cluster.local"];
 
-/// More names of the console: `console.example.com`, `*.example.com`, or `*` for all.
+/// More names of the server, and of pages that may call it: `console.example.com`, `*.example.com`, or `*` for all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Hosts(Vec<String>);
 
@@ -36,8 +37,41 @@ impl FromStr for Hosts {
 }
 
 impl Hosts {
-    /// Checks `Host` and `Origin`. HTTP/2 has the host in `uri`.
-    pub(crate) fn check(
+    /// Checks a request to an API that needs no key. Programs may use any name, and so may pages on localhost. Other requests of
+    /// a browser must pass [`Self::check`].
+    pub fn check_open(
+        &self,
+        method: &Method,
+        uri: &Uri,
+        headers: &HeaderMap,
+    ) -> Result<(), ApiError> {
+        let text = |name: &str| headers.get(name).map(|it| it.to_str().unwrap_or_default());
+        if let Some(origin) = text("origin") {
+            let is_local = page_of(origin).is_some_and(|page| is_loopback(&page));
+            return if is_local {
+                Ok(())
+            } else {
+                self.check(uri, headers, true)
+            };
+        }
+        // The request for an image or a frame has no `Origin`. A link may come from anywhere, because only the user sees its page.
+        let is_link = text("sec-fetch-dest") == Some("document");
+        if text("sec-fetch-site") == Some("cross-site") && !is_link {
+            let message = "The server denies requests from pages of other sites.";
+            return Err(ApiError::new(ErrorKind::AccessDeniedException, message));
+        }
+        // A GET of a page's own origin has no `Origin` either. A script can replace `User-Agent`, but cannot remove `Accept-Language`.
+        let is_browser = text("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"))
+            || (method != Method::POST && headers.contains_key(header::ACCEPT_LANGUAGE));
+        if is_browser {
+            self.check(uri, headers, true)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks that `Host` and `Origin` are those of the server's own pages. HTTP/2 has the host in `uri`.
+    pub fn check(
         &self,
         uri: &Uri,
         headers: &HeaderMap,
@@ -60,10 +94,7 @@ impl Hosts {
         let Some(origin) = text(header::ORIGIN.as_str()) else {
             return Ok(());
         };
-        let page = origin
-            .split_once("://")
-            .and_then(|(_, rest)| rest.parse::<Authority>().ok())
-            .ok_or_else(|| denied("Origin", &origin))?;
+        let page = page_of(&origin).ok_or_else(|| denied("Origin", &origin))?;
         // A proxy may replace `Host`. Then the browser or the proxy says that the page is the console's own.
         let hosts = [host, text("x-forwarded-host")];
         let is_own = hosts.iter().flatten().any(|host| is_same(host, &page))
@@ -81,6 +112,20 @@ impl Hosts {
             Some(suffix) => name.ends_with(suffix),
             None => name == *listed,
         })
+    }
+}
+
+/// `None` for the origin `null`, which any site can take with a sandboxed frame.
+fn page_of(origin: &str) -> Option<Authority> {
+    origin.split_once("://")?.1.parse().ok()
+}
+
+fn is_loopback(page: &Authority) -> bool {
+    let name = normal(page.host());
+    match name.parse::<IpAddr>() {
+        // Development servers print `http://0.0.0.0:8000`, which leads to the browser's own machine.
+        Ok(address) => address.is_loopback() || address.is_unspecified(),
+        Err(_) => name == "localhost" || name.ends_with(".localhost"),
     }
 }
 
@@ -110,20 +155,19 @@ fn is_same(host: &str, page: &Authority) -> bool {
 
 fn denied(header: &str, value: &str) -> ApiError {
     let message = format!(
-        "The console denies requests with the {header} {value}. If this is a name of the console, add it to --console-hosts."
+        "The server denies requests of browsers with the {header} {value}. If this name is yours, add it to --console-hosts."
     );
     ApiError::new(ErrorKind::AccessDeniedException, message)
 }
 
 #[cfg(test)]
 mod tests {
-    use axum::http::HeaderName;
+    use http::HeaderName;
 
     use super::*;
 
-    /// Whether a request passes without and with a sign-in. `headers` are pairs of words.
-    fn passes(hosts: &str, headers: &str) -> [bool; 2] {
-        let hosts: Hosts = hosts.parse().expect("names");
+    /// `headers` are pairs of words.
+    fn header_map(headers: &str) -> HeaderMap {
         let words: Vec<_> = headers.split(' ').collect();
         let pairs = words.chunks(2).map(|pair| {
             (
@@ -131,12 +175,49 @@ mod tests {
                 pair[1].parse().expect("a value"),
             )
         });
-        let headers: HeaderMap = pairs.collect();
+        pairs.collect()
+    }
+
+    /// Whether a request passes without and with a sign-in.
+    fn passes(hosts: &str, headers: &str) -> [bool; 2] {
+        let hosts: Hosts = hosts.parse().expect("names");
+        let headers = header_map(headers);
         [true, false].map(|is_anonymous| {
             hosts
                 .check(&Uri::from_static("/"), &headers, is_anonymous)
                 .is_ok()
         })
+    }
+
+    #[test]
+    #[rustfmt::skip]
+    fn an_open_api_serves_programs_and_local_pages_but_no_other_site() {
+        let hosts: Hosts = "app.example".parse().expect("names");
+        for (expected, method, uri, headers) in [
+            (true, "POST", "/", "host anabranch.streams"),
+            (true, "POST", "/", "host 0123.data-kinesis.localhost.localstack.cloud:4566"),
+            (true, "POST", "/", "host a.example accept-language * sec-fetch-mode cors"),
+            (true, "POST", "/", "host a.example origin http://localhost:3000"),
+            (true, "POST", "/", "host localhost origin http://[::1]:3000"),
+            (true, "POST", "/", "host localhost origin http://0.0.0.0:8000"),
+            (true, "GET", "/", "host localhost sec-fetch-site cross-site sec-fetch-dest document"),
+            (true, "POST", "/", "host localhost origin https://shop.localhost"),
+            (true, "POST", "/", "host localhost origin https://app.example"),
+            (true, "GET", "/", "host a.example:9567 user-agent Prometheus/3"),
+            (true, "GET", "/", "host localhost user-agent Mozilla/5.0"),
+            (false, "POST", "/", "host localhost origin https://a.example"),
+            (false, "POST", "/", "host localhost origin http://203.0.113.5"),
+            (false, "POST", "/", "host localhost origin http://localhost.a.example"),
+            (false, "POST", "/", "host localhost origin null"),
+            (false, "POST", "/", "host a.example origin http://a.example"),
+            (false, "GET", "/", "host localhost sec-fetch-site cross-site"),
+            (false, "GET", "/", "host a.example user-agent curl accept-language en"),
+            (false, "GET", "https://a.example/", "user-agent Mozilla/5.0"),
+        ] {
+            let method = method.parse().expect("a method");
+            let checked = hosts.check_open(&method, &Uri::from_static(uri), &header_map(headers));
+            assert_eq!(checked.is_ok(), expected, "{headers}");
+        }
     }
 
     #[test]

@@ -37,8 +37,10 @@ pub fn install(options: &LogOptions) -> anyhow::Result<()> {
         .filter
         .parse()
         .with_context(|| format!("log filter `{}`", options.filter))?;
+    // This library logs the notices of triggers and the parameters of statements, which both can quote records.
+    let without_records = filter.add_directive("tokio_postgres=off".parse()?);
     let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_env_filter(without_records)
         // Colors are for terminals, not for files and log collectors.
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         .with_writer(std::io::stderr);
@@ -55,7 +57,7 @@ pub fn install(options: &LogOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Escapes control characters in log fields. Fields can quote keys and the errors of pipe targets, which must not be able to
+/// Escapes control characters in log fields. Fields can quote requests and the errors of other servers, which must not be able to
 /// forge a log line or control a terminal.
 struct EscapedFields;
 

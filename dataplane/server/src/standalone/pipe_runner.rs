@@ -159,10 +159,11 @@ impl PipeRunner {
         let update = metrics::register(&self.registry, reports())?;
         self.update_metrics.get_or_init(|| update);
         let logging = follow_health(reports(), |pipe, health| {
+            let state = health.state_without_content();
             if health.is_ready() || health.phase == PipePhase::Starting {
-                info!(pipe, state = health.state, "pipe");
+                info!(pipe, state, "pipe");
             } else {
-                warn!(pipe, state = health.state, "pipe");
+                warn!(pipe, state, "pipe");
             }
         });
         let (sender, names) = watch::channel(BTreeSet::new());

@@ -213,10 +213,10 @@ operations! {
         },
         run: output(&consumer_reset::reset(services, access, input).await?),
     }
-    // A search changes nothing, but a person reads records with it.
+    // A search changes nothing, but a person reads records with it. The log omits the request, whose terms are parts of records.
     SearchRecords: Reads {
         input: parse::<SearchInput>(body),
-        needs: call.on_stream(call.audited(), Action::GetRecords, &input.stream_name),
+        needs: call.on_stream(Audit::Always(Vec::new()), Action::GetRecords, &input.stream_name),
         run: output(&records::search(services, access, input).await?),
     }
     StorePositions: Writes {

@@ -274,12 +274,12 @@ impl Run {
                 self.journal.confirm_lease().await?;
             }
 
+            // The error can quote the record, so only the status and the dead letter have it.
             warn!(
                 pipe = self.source.pipe,
                 shard = batch.shard,
                 first = batch.first_sequence_number(),
                 records = records.len(),
-                error = verdict.reason,
                 "records dead-lettered or discarded"
             );
             let mut ledger = self.journal.ledger();

@@ -164,7 +164,8 @@ impl Inferred {
 
     fn announce(&self, before: &InferredColumns, after: &InferredColumns) {
         for Widened { column, from, to } in after.widened_since(before) {
-            warn!(pipe = self.pipe, ?column, from, to, "column widened");
+            // The name of an inferred column comes from a record, so only the status has it.
+            warn!(pipe = self.pipe, from, to, "column widened");
             let sentence = format!("the column {column:?} changed from {from} to {to}");
             *self.widened.lock() = Some(sentence);
         }

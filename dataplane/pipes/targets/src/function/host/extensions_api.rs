@@ -17,7 +17,6 @@ use tracing::warn;
 
 use super::extensions::EventType;
 use super::{FunctionHost, accepted, error_response, json_response, random_uuid, time_after};
-use crate::function::error_text;
 
 const IDENTIFIER: &str = "lambda-extension-identifier";
 /// How long extensions may work after the event `SHUTDOWN`, as in AWS Lambda.
@@ -138,14 +137,15 @@ async fn next(State(host): State<Arc<FunctionHost>>, headers: HeaderMap) -> Resp
 async fn fail(
     State(host): State<Arc<FunctionHost>>,
     headers: HeaderMap,
-    body: Bytes,
+    _body: Bytes,
 ) -> Response<Body> {
     let id = header(&headers, IDENTIFIER);
     let Ok(name) = host.update(|state, _| state.extensions.remove(id)) else {
         return unknown();
     };
     let kind = header(&headers, "lambda-extension-function-error-type");
-    warn!(name, kind, error = error_text(&body), "extension failed");
+    // The body is left out, because an extension can see records and quote them.
+    warn!(name, kind, "extension failed");
     accepted()
 }
 

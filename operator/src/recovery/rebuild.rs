@@ -15,7 +15,7 @@ use anabranch_domain::{PodName, StreamName, StreamUid, Timestamp};
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::Disk;
 use kube::ResourceExt as _;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use super::archived::{self, may_lack_archive, missing_parents};
@@ -50,6 +50,14 @@ struct Remains<'a> {
     volumes: &'a Volumes,
     /// The pods that do not answer, and may have more records.
     silent: &'a BTreeSet<PodName>,
+}
+
+/// A setting of the records that the spec of their stream lacks.
+struct MissingProtection {
+    /// For the condition.
+    problem: String,
+    /// The fields of the spec that have the setting.
+    fields: Value,
 }
 
 impl RecoveryController {
@@ -203,8 +211,13 @@ impl RecoveryController {
         };
 
         let retention = found.entries().map(|entry| entry.retention_hours).max();
-        if let Err(problem) = self.check_protection(object, &spec, retention) {
-            return Ok(refused(&problem));
+        if let Err(missing) = self.check_protection(object, &spec, retention) {
+            let streams = self.context.catalog.streams();
+            if streams.complete_spec(object, missing.fields).await? {
+                let text = "the DataStream gets the settings of its records";
+                return Ok(Start::Waiting(text.to_owned()));
+            }
+            return Ok(refused(&missing.problem));
         }
 
         let shards = self
@@ -233,7 +246,7 @@ impl RecoveryController {
         object: &DataStream,
         spec: &DesiredStream,
         retention_hours: Option<u32>,
-    ) -> Result<(), String> {
+    ) -> Result<(), MissingProtection> {
         let retained = self
             .context
             .catalog
@@ -242,12 +255,18 @@ impl RecoveryController {
         if let Some(key) = retained.encryption_key
             && spec.encryption_key.is_none()
         {
-            return Err(format!("they are encrypted. Set encryption.keyId to {key}"));
+            return Err(MissingProtection {
+                problem: format!("they are encrypted. Set encryption.keyId to {key}"),
+                fields: json!({ "encryption": { "keyId": key } }),
+            });
         }
         if let Some(hours) = retention_hours.filter(|hours| *hours > spec.retention_hours) {
-            return Err(format!(
-                "their retention is {hours}h. Set retention to that, and lower it later"
-            ));
+            return Err(MissingProtection {
+                problem: format!(
+                    "their retention is {hours}h. Set retention to that, and lower it later"
+                ),
+                fields: json!({ "retention": format!("{hours}h") }),
+            });
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ use crate::objects::{Change as ObjectChange, Event, Objects};
 use crate::operator::common_writes::{add_finalizer, deletion};
 use crate::operator::recovery::adopt_orphans::retained_shards_of;
 use crate::operator::reshards::restored_reshards;
-use crate::owner::deletion_policy;
+use crate::owner::{deletion_policy, has_manifest};
 use crate::projection;
 use crate::shared::Shared;
 use crate::view::View;
@@ -134,6 +134,20 @@ impl Streams {
         }
         let patch = json!({ "spec": { "deletionPolicy": policy } });
         ignore_conflict(self.write(object, Verb::Patch(patch)).await)
+    }
+
+    /// Writes `fields` to the spec of a stream from `CreateStream`, whose caller cannot state them. Returns false, and writes
+    /// nothing, if the spec belongs to a manifest.
+    pub async fn complete_spec(
+        &self,
+        object: &DataStream,
+        fields: Value,
+    ) -> Result<bool, CatalogError> {
+        if has_manifest(object) {
+            return Ok(false);
+        }
+        let patch = json!({ "spec": fields });
+        ignore_conflict(self.write(object, Verb::Patch(patch)).await).map(|()| true)
     }
 
     /// Removes the finalizer of a `DataStream` object, so that Kubernetes can delete it.

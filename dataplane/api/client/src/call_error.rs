@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anabranch_wire::ErrorKind;
+use anabranch_wire::{ApiError, ErrorKind};
 
 use super::hint;
 
@@ -93,6 +93,12 @@ impl CallError {
             self.kind(),
             Some(ErrorKind::UnrecognizedClientException | ErrorKind::InvalidSignatureException)
         )
+    }
+
+    /// Whether the call names a position in a shard that has lost all its records. The children of the shard have the next ones.
+    pub fn is_lost_shard(&self) -> bool {
+        self.is(ErrorKind::ResourceNotFoundException)
+            && matches!(self, Self::Refused { message, .. } if message.contains(ApiError::LOST_SHARD))
     }
 
     /// Whether the call has made no progress for the timeout of the client.

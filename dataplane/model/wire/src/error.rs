@@ -153,6 +153,10 @@ pub fn shorten_message(message: &mut String) {
 }
 
 impl ApiError {
+    /// Tells the `ResourceNotFoundException` for a position in a lost shard from the others, because AWS has no type for it.
+    /// Clients of other releases look for these words, so they never change.
+    pub const LOST_SHARD: &str = "has lost all its records";
+
     /// An error with a message, which is [shortened](shorten_message) if it is too long.
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         let mut message = message.into();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::iterator::ShardIterator;
 use anabranch_domain::sequence_number::Relation;
-use anabranch_domain::{HighWatermark, SequenceNumber, ShardPhase, Timestamp};
+use anabranch_domain::{HighWatermark, InitialState, SequenceNumber, ShardPhase, Timestamp};
 use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader, Resume};
 use anabranch_wire::{ApiError, ErrorKind};
 use tokio::time::sleep;
@@ -90,6 +90,17 @@ impl Lookup<'_> {
         )
     }
 
+    /// The Kinesis Client Library logs this type of error and continues with the children. It would retry any other for ever.
+    fn lost_shard(self) -> ApiError {
+        let message = format!(
+            "Shard {} in stream {} {} with its volumes. Continue with its child shards at TRIM_HORIZON.",
+            self.shard.id,
+            self.stream.name,
+            ApiError::LOST_SHARD
+        );
+        ApiError::new(ErrorKind::ResourceNotFoundException, message)
+    }
+
     fn number(self, ordinal: u64, arrival: Timestamp) -> SequenceNumber {
         SequenceNumber::record(self.shard.created, self.shard.id, ordinal, arrival)
     }
@@ -124,6 +135,9 @@ impl Lookup<'_> {
                         ordinal == SequenceNumber::ORDINAL_MAX && end.phase == ShardPhase::Closed
                     }
                 };
+                if !is_ending && has_lost_all_records(self.stream, self.shard, end) {
+                    return Err(self.lost_shard());
+                }
                 return Ok(is_ending.then_some(end.next_ordinal));
             }
         };
@@ -145,6 +159,16 @@ impl Lookup<'_> {
             Relation::Foreign => None,
         })
     }
+}
+
+/// Whether a forced recovery has closed the log of `shard`, which ends at `end`, without a record. Any other close gives the
+/// log a time, except that of a restore.
+fn has_lost_all_records(stream: &Stream, shard: &Shard, end: HighWatermark) -> bool {
+    let is_restored = stream.lost_shards.iter().any(|lost| shard.id < lost.start);
+    end.phase == ShardPhase::Closed
+        && end.next_ordinal == 0
+        && end.last_arrival <= InitialState::of(shard).arrival_floor
+        && !is_restored
 }
 
 /// The ordinal of the first record at or after `number`. Rejects a number that the shard has not issued.
@@ -265,4 +289,42 @@ pub(crate) async fn start_of(
     }
     // The log index of the iterator can be that of a lost entry.
     Ok(ReadFrom::Ordinal(ordinal))
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::ShardId;
+    use anabranch_domain::catalog::LostShards;
+
+    use super::*;
+    use crate::fixture::two_shards;
+
+    #[test]
+    fn only_an_empty_log_that_was_closed_by_force_has_lost_all_records() {
+        let mut stream = two_shards();
+        let shard = Shard::clone(&stream.shards[&ShardId::FIRST]);
+        let floor = InitialState::of(&shard).arrival_floor;
+        let end = |phase, next_ordinal, last_arrival| HighWatermark {
+            next_ordinal,
+            last_arrival,
+            phase,
+            end_index: 3,
+        };
+        let forced = end(ShardPhase::Closed, 0, floor);
+        assert!(has_lost_all_records(&stream, &shard, forced));
+        for other in [
+            end(ShardPhase::Open, 0, floor),
+            end(ShardPhase::Closed, 1, floor),
+            end(ShardPhase::Closed, 0, shard.created),
+        ] {
+            assert!(!has_lost_all_records(&stream, &shard, other), "{other:?}");
+        }
+
+        stream.lost_shards.push(LostShards {
+            restore: 1,
+            start: stream.next_shard,
+            end: ShardId::new(100_000).expect("small"),
+        });
+        assert!(!has_lost_all_records(&stream, &shard, forced), "restored");
+    }
 }

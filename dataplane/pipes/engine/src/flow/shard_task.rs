@@ -110,7 +110,11 @@ impl ShardTask {
                 Ok(event) => event,
                 Err(error) => {
                     admitted = None;
-                    self.wait_for_source(error, &mut backoff).await?;
+                    if error.is_lost_shard() {
+                        self.pass_lost_records();
+                    } else {
+                        self.wait_for_source(error, &mut backoff).await?;
+                    }
                     events = read(self.position.clone());
                     continue;
                 }
@@ -143,7 +147,10 @@ impl ShardTask {
                 }
                 Some(ShardEvent::Ended { children }) => {
                     if let Some(expiry) = &self.expiry {
-                        expiry.check(&run).await?;
+                        match expiry.check(&run).await {
+                            Err(error) if error.is_lost_shard() => self.pass_lost_records(),
+                            checked => checked?,
+                        }
                     }
                     run.report.clear(self.place);
                     return Ok(children);
@@ -154,6 +161,17 @@ impl ShardTask {
                 }
             }
         }
+    }
+
+    /// Reports that the shard has lost all its records, and continues at its start, which is its end.
+    fn pass_lost_records(&mut self) {
+        self.position = Position::TrimHorizon;
+        self.expiry = None;
+        let what = format!(
+            "{} has lost all its records with its volumes, also any that the pipe had not read",
+            self.shard.id
+        );
+        self.run.report.lost(&self.run.source.pipe, &what);
     }
 
     /// How many subscriptions to the own server take as much memory as the reader of this shard.

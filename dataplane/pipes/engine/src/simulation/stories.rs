@@ -268,6 +268,30 @@ fn records_that_expire_during_a_pause_are_counted_once_despite_faults() {
 }
 
 #[test]
+fn a_pipe_reports_a_lost_shard_and_continues_with_its_children() {
+    for kind in [Kind::Function, Kind::Database, Kind::Files] {
+        in_paused_time(1, async {
+            let mut simulation = simulation(kind);
+            let world = Arc::clone(&simulation.world);
+            simulation.start_worker();
+            simulation.put_for(5).await;
+            simulation.expect(Simulation::check_records).await;
+            simulation.stop_workers().await;
+
+            world.reshard(1);
+            world.facts().shards[0].records.clear();
+            world.facts().shards[0].is_lost = true;
+            simulation.start_worker();
+            simulation.put_for(5).await;
+            simulation.expect(Simulation::check_records).await;
+            sleep(Duration::from_secs(10)).await;
+            let health = simulation.entry("health/p").to_string();
+            assert!(health.contains("has lost all its records"), "{health}");
+        });
+    }
+}
+
+#[test]
 fn a_worker_writes_its_end_only_if_it_has_had_a_pipe() {
     in_paused_time(1, async {
         let mut simulation = simulation(Kind::Function);

@@ -15,7 +15,7 @@ use anabranch_pipes_targets::{AcknowledgedCopy, ShardStates};
 use anabranch_wire::shapes::{
     ChildShard, HashKeyRange, Record, SequenceNumberRange, Shard, StreamDescriptionSummary,
 };
-use anabranch_wire::{Blob, Text, Timestamp};
+use anabranch_wire::{ApiError, Blob, ErrorKind, Text, Timestamp};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
@@ -78,6 +78,8 @@ pub(super) struct StreamShard {
     pub(super) expired: usize,
     pub(super) is_closed: bool,
     pub(super) has_expired: bool,
+    /// Whether a forced recovery has closed it without its records.
+    pub(super) is_lost: bool,
 }
 
 pub(super) fn shard_id(index: usize) -> String {
@@ -386,6 +388,15 @@ impl Link {
     }
 }
 
+fn lost_shard() -> CallError {
+    CallError::Refused {
+        action: "GetShardIterator",
+        status: 400,
+        name: ErrorKind::ResourceNotFoundException.name().to_owned(),
+        message: ApiError::LOST_SHARD.to_owned(),
+    }
+}
+
 fn no_answer() -> CallError {
     CallError::TimedOut {
         action: "Call",
@@ -480,6 +491,10 @@ impl Services for Link {
     }
 
     fn read(&self, _: &Source, shard: &str, from: Position, _: Reading) -> ShardEvents {
+        let is_lost = self.world.facts().shards[shard_index(shard)].is_lost;
+        if is_lost && !matches!(from, Position::TrimHorizon) {
+            return futures_util::stream::iter([Err(lost_shard())]).boxed();
+        }
         if self.world.scenario.is_mirror {
             return self.read_source(shard_index(shard), &from);
         }
@@ -547,6 +562,9 @@ impl Services for Link {
 
     async fn accepts(&self, _: &str, number: SequenceNumber) -> Result<bool, CallError> {
         let shard = shard_index(&number.shard().to_string());
+        if self.world.facts().shards[shard].is_lost {
+            return Err(lost_shard());
+        }
         let index = index_of(number);
         let answer = self.call(move |facts| {
             let shard = &facts.shards[shard];

@@ -94,6 +94,25 @@ async fn a_queue_goes_back_to_the_first_lost_record_and_not_to_the_end_of_a_lagg
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_queue_continues_after_a_shard_that_has_lost_all_its_records() {
+    for has_seen_close in [false, true] {
+        let world = with_three_acknowledged_records().await;
+        put_later(&world, &["d", "e", "f"]);
+        if has_seen_close {
+            world.replace_shard(0, 3);
+        }
+        assert_eq!(world.receive(Path::Normal, 1).await.len(), 1);
+        world.lose_from(0, 0);
+        if !has_seen_close {
+            world.replace_shard(0, 3);
+        }
+        world.monitor();
+        world.put(3, &["x".to_owned()], None);
+        assert_eq!(work_until_idle(&world).await, "x", "{has_seen_close}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_replica_that_has_trimmed_less_brings_back_no_acknowledged_record() {
     let world = with_three_acknowledged_records().await;
     put_later(&world, &["d", "e"]);

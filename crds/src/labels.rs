@@ -29,8 +29,8 @@ pub const VERSION: &str = "anabranch.dev/version";
 /// Annotation of a `Shard`: the UID of the `DataStream` object that it was created for. A new `DataStream` with the same name has
 /// another UID, and adopts the shard only if the shard's log is still on its pods. A user's `Reshard` gets it when it is accepted.
 pub const MADE_FOR: &str = "anabranch.dev/made-for";
-/// Annotation of a `DataStream`: with the value [`ACCEPT_DATA_LOSS`], shards that have lost the majority of their volumes continue
-/// from a remaining one. The operator then removes it.
+/// Annotation of a `DataStream`: with the value [`ACCEPT_DATA_LOSS`], new shards replace those that have lost most or all of their
+/// volumes. The operator then removes it.
 pub const FORCE_RECOVERY: &str = "anabranch.dev/force-recovery";
 /// The value of [`FORCE_RECOVERY`].
 pub const ACCEPT_DATA_LOSS: &str = "accept-data-loss";

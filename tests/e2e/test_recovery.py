@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
+from botocore.exceptions import ClientError
 
 from cluster.etcd import Etcd, find_etcdctl
 from e2e.installation import OPERATOR_LOOK_SECONDS, Installation, Load, install
@@ -260,6 +261,68 @@ def test_one_volume_of_three_is_enough_when_told_and_no_number_is_used_twice(ins
         until_voters(installation, "third", 3)
     load.check()
     assert installation.condition("third", "RecoveryNeeded") == {}
+
+
+@pytest.mark.nightly
+@pytest.mark.every_night
+def test_a_lost_shard_costs_only_its_own_records(installation: Installation) -> None:
+    name, annotation = "halved", "anabranch.dev/force-recovery"
+    installation.pool(name, {"replicas": 2})
+    installation.stream(name, 2, pool=name)
+    kinesis = installation.kinesis()
+    sent = put(installation, name, 20)
+    last = kinesis.put_record(StreamName=name, PartitionKey="gone", Data=b"gone")
+    pods = {it["spec"]["shardId"]: it["spec"]["replicas"][0] for it in objects(installation, "shards", name)}
+    assert len(set(pods.values())) == 2
+
+    def request_recovery(value: str) -> None:
+        installation.kubectl("annotate", "datastream", name, f"{annotation}={value}")
+        metadata = lambda: installation.get("datastream", name)["metadata"]  # noqa: E731
+        installation.until("the annotation is removed", lambda: annotation not in metadata().get("annotations", {}), 180)
+
+    pod = pods[last["ShardId"]]
+    installation.kubectl("delete", "--wait=false", f"pvc/data-{pod}", f"pod/{pod}")
+    remedy = f"{annotation}=accept-data-loss"
+    installation.until("the remedy is named", lambda: remedy in installation.condition(name, "DataLost").get("message", ""), 180)
+    request_recovery("true")
+    installation.until("an event says why", lambda: remedy in events(installation, name).get("ForcedRecoveryIgnored", ""))
+    assert len(shards(installation, name)) == 2
+
+    request_recovery("accept-data-loss")
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=60s", f"datastream/{name}")
+    installation.until_gateways_know(name, 2)
+    assert f"no record of {last['ShardId']}" in events(installation, name)["ForcedRecovery"]
+    kept = installation.records(name)
+    assert kept and kept.keys() < sent.keys() and all(kept[key] == sent[key] for key in kept)
+    new = put(installation, name, 20)
+    assert all(new[key][0][0] > sent[key][-1][0] for key in sent)
+    assert installation.records(name) == {key: kept.get(key, []) + new[key] for key in new}
+    checkpoint = {"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "StartingSequenceNumber": last["SequenceNumber"]}
+    with pytest.raises(ClientError, match=r"ResourceNotFoundException.*has lost all its records"):
+        kinesis.get_shard_iterator(StreamName=name, ShardId=last["ShardId"], **checkpoint)
+
+
+@pytest.mark.nightly
+def test_create_stream_recovers_a_stream_with_its_retention(installation: Installation) -> None:
+    name, kinesis = "extended", installation.kinesis()
+
+    def create() -> None:
+        kinesis.create_stream(StreamName=name, ShardCount=1)
+        installation.kubectl("wait", "--for=condition=Ready", "--timeout=120s", f"datastream/{name}")
+        installation.until_gateways_know(name, 1)
+
+    create()
+    kinesis.increase_stream_retention_period(StreamName=name, RetentionPeriodHours=48)
+    installation.until_gateways_know(name, 1)
+    sent = put(installation, name, 5)
+    installation.kubectl("patch", "datastream", name, "--type=merge", "--patch", '{"spec":{"deletionPolicy":"Retain"}}')
+    lose_objects(installation, name)
+    installation.until("the name is free", lambda: name not in kinesis.list_streams()["StreamNames"])
+
+    create()
+    assert kinesis.describe_stream_summary(StreamName=name)["StreamDescriptionSummary"]["RetentionPeriodHours"] == 48
+    assert installation.records(name) == sent
+    kinesis.delete_stream(StreamName=name)
 
 
 @pytest.mark.nightly

@@ -3,6 +3,11 @@
 use anabranch_crds::{DataStream, labels};
 use kube::ResourceExt as _;
 
+/// Whether the annotation is set, with any value.
+pub(super) fn has_request(object: &DataStream) -> bool {
+    object.annotations().contains_key(labels::FORCE_RECOVERY)
+}
+
 pub(super) fn is_forced(object: &DataStream) -> bool {
     let value = object.annotations().get(labels::FORCE_RECOVERY);
     value.is_some_and(|value| value == labels::ACCEPT_DATA_LOSS)

@@ -8,8 +8,11 @@ use futures_util::future::try_join_all;
 use tracing::error;
 
 use super::controller::RecoveryController;
+use super::force_request::{force_command, is_forced};
 use super::majority::{ForcedShard, NewLog, Step, TRIGGER, describe, lost_majorities, next_step};
 use super::volumes::Volumes;
+use crate::events::EventMessage;
+use crate::health::conditions::list;
 
 impl RecoveryController {
     /// Takes the next step of the forced recovery. Each step is safe to repeat.
@@ -19,6 +22,17 @@ impl RecoveryController {
         stream: &Stream,
         volumes: &Volumes,
     ) -> anyhow::Result<()> {
+        if !is_forced(object) {
+            let text = format!(
+                "the annotation is removed, because its value does not accept a loss. To accept it: {}",
+                force_command(object)
+            );
+            self.report(object, "ForcedRecoveryIgnored", text);
+            return Ok(self
+                .remove_annotation(object, labels::FORCE_RECOVERY)
+                .await?);
+        }
+
         // Another reshard that has not begun may wait for slots for any length of time.
         let catalog = &self.context.catalog;
         let other = stream
@@ -76,8 +90,20 @@ impl RecoveryController {
                 self.context.catalog.commit(change.into()).await?;
             }
             Step::Wait => {}
+            Step::WaitForPods(pods) => {
+                let text = format!(
+                    "the forced recovery waits for {}: bring these pods back, or give them empty volumes",
+                    list(pods.iter().map(ToString::to_string))
+                );
+                self.report(object, "ForcedRecoveryWaits", text);
+            }
             // The annotation must not stay, because it would also accept the next loss.
             Step::Done => {
+                let text =
+                    "no shard lacks a majority of its volumes now, so the annotation is removed";
+                let message =
+                    EventMessage::normal("ForcedRecoveryEnded", "Recover", text.to_owned());
+                self.context.emit(object, message);
                 self.remove_annotation(object, labels::FORCE_RECOVERY)
                     .await?;
             }
@@ -88,8 +114,8 @@ impl RecoveryController {
     async fn create_log(&self, stream: &Stream, log: NewLog<'_>) -> Result<(), LogsError> {
         match log {
             NewLog::Empty(child) => self.logs.create(ShardTarget::of(stream, child)).await,
-            NewLog::Lost { child, holder } => {
-                let target = ShardTarget::of(stream, child);
+            NewLog::Lost { shard, holder } => {
+                let target = ShardTarget::of(stream, shard);
                 self.logs.create_without_majority(target, &holder).await
             }
         }

@@ -1,12 +1,15 @@
 //! Finds the shards that have permanently lost their Raft quorum, and the next step of their forced recovery. It does no I/O.
+//!
+//! A shard that has lost all replicas first gets an empty log without a quorum. From then on it is recovered like the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::num::NonZeroU32;
 
 use anabranch_crds::Time;
 use anabranch_domain::catalog::{ReshardKind, Shard, ShardStatus, Stream};
+use anabranch_domain::health::has_logs;
 use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
-use anabranch_domain::{HashKey, ReplicaId, ShardPhase, ShardUid};
+use anabranch_domain::{HashKey, PodName, ReplicaId, ShardPhase, ShardUid};
 use anabranch_shard_api::{Closing, StoredLog};
 
 use super::volumes::Volumes;
@@ -33,28 +36,31 @@ pub(super) struct ForcedShard<'a> {
     pub(super) closing: Option<Closing>,
 }
 
-/// A child of which no volume has a log, and the log that it gets.
+/// A shard of which no volume has a log, and the log that it gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum NewLog<'a> {
     /// An ordinary log.
     Empty(&'a Shard),
-    /// The child may have had records, and consumers may have positions in them. It gets a log without a majority, so it is
+    /// The shard may have had records, and consumers may have positions in them. It gets a log without a majority, so it is
     /// closed and replaced like any other lost shard, and no record gets the ordinal of a lost one.
-    Lost { child: &'a Shard, holder: ReplicaId },
+    Lost { shard: &'a Shard, holder: ReplicaId },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step<'a> {
     Force(Vec<ForcedShard<'a>>),
-    /// Create the logs of children. Their reshard does not, because their parent cannot prove that it was never closed.
+    /// Create the logs of lost shards, or of children. Their reshard does not, because their parent cannot prove that it was
+    /// never closed.
     CreateLogs(Vec<NewLog<'a>>),
     /// Start a reshard that adds and removes these boundaries.
     Reshard {
         added: Vec<HashKey>,
         removed: Vec<HashKey>,
     },
-    /// A reshard is running, or a pod does not answer.
+    /// A reshard is running.
     Wait,
+    /// These pods do not answer, so nobody knows whether their volumes are lost.
+    WaitForPods(BTreeSet<&'a PodName>),
     Done,
 }
 
@@ -89,9 +95,52 @@ pub(super) fn lost_majorities<'a>(
     lost.collect()
 }
 
+/// The logs for the shards of `stream` whose pods all answer without a replica.
+fn logs_of_lost_shards<'a>(stream: &'a Stream, volumes: &Volumes) -> Vec<NewLog<'a>> {
+    // The last voter may have asked a new disk for an empty log, and was lost before it could fill it.
+    let is_unfilled = |log: &StoredLog| {
+        log.has_joined && log.summary.next_ordinal == 0 && !log.voters.contains(&log.holder)
+    };
+    let replicas = || {
+        volumes
+            .logs_of(&stream.name)
+            .filter(|log| !is_unfilled(log))
+    };
+    let found: HashSet<_> = replicas().map(|log| log.uid).collect();
+    let closed: HashSet<_> = replicas()
+        .filter(|log| log.summary.phase == ShardPhase::Closed)
+        .map(|log| log.uid)
+        .collect();
+    // A log closes only when its children have logs. In a reshard of the recovery, their pods may have answered just before that.
+    let is_other_reshard = stream
+        .running_reshard()
+        .is_some_and(|reshard| reshard.trigger() != Some(TRIGGER));
+    let had_log = |shard: &Shard| {
+        let mut parents = shard.parents().filter_map(|id| stream.shards.get(&id));
+        has_logs(shard) || (is_other_reshard && parents.any(|it| closed.contains(&it.uid)))
+    };
+
+    let shards = stream.shards.values().map(|shard| &**shard);
+    shards
+        .filter(|shard| had_log(shard) && shard.archive.is_none())
+        .filter(|shard| !found.contains(&shard.uid) && !volumes.deleted.contains(&shard.uid))
+        .filter_map(|shard| {
+            let holder = holder_of(shard, volumes)?;
+            Some(NewLog::Lost { shard, holder })
+        })
+        .collect()
+}
+
 /// The next step of a forced recovery. An open shard is split first, so that its log can be closed in the same write
 /// that makes its survivor the leader. Its children are then merged again.
+///
+/// The shards of `stream` must not have changed while `volumes` were read, or a new or moved log would count as lost.
 pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a> {
+    let logs = logs_of_lost_shards(stream, volumes);
+    if !logs.is_empty() {
+        return Step::CreateLogs(logs);
+    }
+
     let mut forced = Vec::new();
     let mut open = Vec::new();
     let mut children = Vec::new();
@@ -154,13 +203,16 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
         }
     }
 
-    let mut pods = stream.shards.values().flat_map(|shard| &shard.replicas);
+    let pods = stream.shards.values().flat_map(|shard| &shard.replicas);
+    let silent: BTreeSet<_> = pods
+        .filter(|pod| !volumes.by_pod.contains_key(*pod))
+        .collect();
     if !open.is_empty() {
         Step::Reshard { added, removed }
-    } else if pods.all(|pod| volumes.by_pod.contains_key(pod)) {
+    } else if silent.is_empty() {
         Step::Done
     } else {
-        Step::Wait
+        Step::WaitForPods(silent)
     }
 }
 
@@ -190,17 +242,21 @@ fn boundaries_added_by_recovery(stream: &Stream) -> Option<&[HashKey]> {
     (last.trigger() == Some(TRIGGER) && !added.is_empty()).then_some(added.as_slice())
 }
 
-/// `None` if the child must wait, as it does while one of its pods does not answer and may have the log.
-fn new_log<'a>(stream: &Stream, child: &'a Shard, volumes: &Volumes) -> Option<NewLog<'a>> {
+/// The disk for a log without a majority. `None` if the shard has no pods, or while one does not answer and may have the log.
+fn holder_of(shard: &Shard, volumes: &Volumes) -> Option<ReplicaId> {
     let mut disks = Vec::new();
-    for pod in &child.replicas {
+    for pod in &shard.replicas {
         disks.push(ReplicaId {
             node: volumes.by_pod.get(pod)?.node,
             pod: pod.clone(),
         });
     }
-    let holder = disks.pop()?;
+    disks.pop()
+}
 
+/// `None` if the child must wait for its pods.
+fn new_log<'a>(stream: &Stream, child: &'a Shard, volumes: &Volumes) -> Option<NewLog<'a>> {
+    let holder = holder_of(child, volumes)?;
     let is_closed = |parent: ShardUid| {
         let mut logs = volumes.logs_of(&stream.name);
         logs.any(|log| log.uid == parent && log.summary.phase == ShardPhase::Closed)
@@ -210,7 +266,10 @@ fn new_log<'a>(stream: &Stream, child: &'a Shard, volumes: &Volumes) -> Option<N
     // The survivor may have missed the close of a parent. But a shard that the recovery splits had no majority to close it.
     let may_have_had_records = has_closed_parent || boundaries_added_by_recovery(stream).is_none();
     Some(if may_have_had_records {
-        NewLog::Lost { child, holder }
+        NewLog::Lost {
+            shard: child,
+            holder,
+        }
     } else {
         NewLog::Empty(child)
     })

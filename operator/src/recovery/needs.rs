@@ -12,7 +12,7 @@ use anabranch_domain::{PodName, ShardId, ShardPhase, Timestamp};
 use anabranch_shard_api::Disk;
 use kube::ResourceExt as _;
 
-use super::force_request::is_forced;
+use super::force_request::has_request;
 use super::unread::never_read_text;
 use super::volumes::Volumes;
 use crate::failures::overrule;
@@ -149,7 +149,7 @@ pub(super) fn may_need_recovery(
             && disks.values().any(|disk| disk.shards.contains(&shard.uid))
     };
     let mut shards = stream.iter().flat_map(|stream| stream.shards.values());
-    is_forced(object)
+    has_request(object)
         || has_lost_data
         || shards.any(|shard| lacks_majority(shard, disks) || awaits_opening(shard))
 }

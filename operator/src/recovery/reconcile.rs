@@ -21,7 +21,7 @@ use tracing::{instrument, warn};
 
 use super::archived::missing_parents;
 use super::controller::RecoveryController;
-use super::force_request::{force_command, is_forced};
+use super::force_request::{force_command, has_request};
 use super::majority::{describe, lost_majorities};
 use super::needs::{Need, closed_logs, may_need_recovery};
 use super::orphans::{Orphan, orphans};
@@ -363,7 +363,9 @@ impl RecoveryController {
         let Some(stream) = self.context.catalog.stream_of(&object.name_any()) else {
             return Ok(None);
         };
-        if is_forced(object) {
+        // A log that was created or moved while the volumes were read would count as lost.
+        let before = running.stream.as_ref();
+        if has_request(object) && before.is_some_and(|before| before.shards == stream.shards) {
             self.force(object, &stream, volumes).await?;
         }
 

@@ -618,7 +618,7 @@ fn a_child_that_may_have_had_records_counts_as_lost_and_does_not_start_again() {
         logs[0].summary.phase = phase;
         let left = volumes(&logs[..3], &[0, 1, 2], &[1, 2]);
         let lost = |child, node| NewLog::Lost {
-            child: &stream.shards[&id(child)],
+            shard: &stream.shards[&id(child)],
             holder: replica(node),
         };
         let both = Step::CreateLogs(vec![lost(1, 2), lost(2, 1)]);
@@ -989,6 +989,76 @@ fn an_open_shard_is_closed_when_it_is_forced_and_its_range_gets_a_new_shard() {
     history.begin();
     history.finish();
     assert_eq!(next_step(history.stream(), &healed), Step::Done);
+}
+
+/// The stream of `history`, with each shard on the pods `nodes`.
+fn placed_on(history: &History, nodes: &[u64]) -> Stream {
+    let mut stream = history.stream().clone();
+    for shard in history.stream().shards.values() {
+        stream.shards[&shard.id] = Shard {
+            replicas: nodes.iter().map(|node| replica(*node).pod).collect(),
+            ..Shard::clone(shard)
+        }
+        .into();
+    }
+    stream
+}
+
+/// The step that gives the shard `index` a log without a majority, on the pod `node`.
+fn replacement_of(stream: &Stream, index: u32, node: u64) -> Step<'_> {
+    Step::CreateLogs(vec![NewLog::Lost {
+        shard: &stream.shards[&id(index)],
+        holder: replica(node),
+    }])
+}
+
+#[test]
+fn only_a_shard_without_any_replica_gets_a_log_without_a_majority() {
+    let mut history = History::new(1, 1);
+    history.toggle([MIDDLE]);
+    // The first shard is closed, and the second is open.
+    for (nodes, lost) in [(&[2][..], 0), (&[2], 1), (&[0, 1, 2], 0), (&[0, 1, 2], 1)] {
+        let stream = placed_on(&history, nodes);
+        let mut logs = history.logs(true);
+        logs.retain(|log| log.id != id(lost));
+        let left = volumes(&logs, &[0, 1, 2], &[]);
+        assert_eq!(next_step(&stream, &left), replacement_of(&stream, lost, 2));
+
+        let silent = replica(2).pod;
+        let waiting = Step::WaitForPods([&silent].into());
+        assert_eq!(next_step(&stream, &volumes(&logs, &[0, 1], &[])), waiting);
+
+        let mut expired = left.clone();
+        expired.deleted.insert(stream.shards[&id(lost)].uid);
+        assert_eq!(next_step(&stream, &expired), Step::Done);
+    }
+}
+
+#[test]
+fn a_log_that_was_never_filled_is_no_replica_but_an_unreadable_one_is() {
+    let history = History::new(1, 1);
+    let stream = placed_on(&history, &[0, 1, 2]);
+    let mut logs = history.logs(true);
+    logs[0].summary.next_ordinal = 0;
+    logs[0].voters.clear();
+    let unreadable = volumes(&logs, &[0, 1, 2], &[1, 2]);
+    assert_eq!(next_step(&stream, &unreadable), Step::Done);
+    logs[0].has_joined = true;
+    let unfilled = volumes(&logs, &[0, 1, 2], &[1, 2]);
+    assert_eq!(next_step(&stream, &unfilled), replacement_of(&stream, 0, 2));
+}
+
+#[test]
+fn a_child_without_a_log_is_lost_only_if_its_parent_has_closed() {
+    let history = begun_split();
+    let stream = placed_on(&history, &[0, 1, 2]);
+    let mut logs = history.logs(true);
+    logs.retain(|log| log.id != id(2));
+    let before = volumes(&logs, &[0, 1, 2], &[]);
+    assert_eq!(next_step(&stream, &before), Step::Wait);
+    logs[0].summary.phase = ShardPhase::Closed;
+    let after = volumes(&logs, &[0, 1, 2], &[]);
+    assert_eq!(next_step(&stream, &after), replacement_of(&stream, 2, 2));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use anabranch_crds::condition::{
     Condition, ConditionType, ConditionUpdate, Reason, find, holds, record,
 };
+use anabranch_crds::labels::{ACCEPT_DATA_LOSS, FORCE_RECOVERY};
 use anabranch_crds::schedule::Schedule;
 use anabranch_crds::{DataStream, Time};
 use anabranch_domain::StreamUid;
@@ -462,8 +463,8 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
     let mut texts = Vec::new();
     if !lost.is_empty() {
         texts.push(format!(
-            "the records of {lost} are lost with the volumes of their pods: restore the volumes or a backup, such as that in the bucket. \
-             Without one, delete the stream and create it again. See docs/runbooks/data-lost.md"
+            "the records of {lost} are lost with the volumes of their pods: restore the volumes or a backup, or give up only these \
+             records with the annotation {FORCE_RECOVERY}={ACCEPT_DATA_LOSS}. See docs/runbooks/data-lost.md"
         ));
     }
 

@@ -223,7 +223,7 @@ fn problem(
         ),
         Writes::Lost => ServerProblem::error(
             format!("The records are lost: {faults}."),
-            "Restore the volumes or a backup, such as that in the bucket. Without one, delete the stream and create it again.",
+            "Restore the volumes or a backup, or give up only these records: annotate the DataStream with anabranch.dev/force-recovery=accept-data-loss.",
         ),
     })
 }

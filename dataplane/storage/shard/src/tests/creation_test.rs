@@ -420,6 +420,40 @@ async fn lose_and_close_child(cluster: &Cluster, last_pod: usize) {
 }
 
 #[tokio::test]
+async fn the_log_of_a_lost_shard_has_no_leader_and_ends_without_a_time() {
+    let cluster = cluster_of(1).await;
+    tokio::spawn(Elections::new(cluster.pods[0].clone()).lead_leaderless_shards());
+    let shard = Shard {
+        parent: None,
+        status: ShardStatus::Open,
+        created: Timestamp::from_secs(1_700_000_000),
+        ..child(&cluster, 0, 1)
+    };
+    let target = ShardTarget::of(&cluster.stream, &shard);
+    let logs = &cluster.logs;
+    until_ok(async || logs.create_without_majority(target, &disk(0)).await).await;
+    let initial = InitialState::of(&shard);
+    let handle = || cluster.pods[0].shard(shard.uid, initial);
+    assert!(handle().check_leading().is_err());
+
+    let volumes = RemoteVolumes::new(ShardPods::new(cluster.addresses.clone()));
+    let stored = volumes.stored_logs(&pod(0)).await.expect("listed");
+    let found = stored.logs.iter().find(|log| log.uid == shard.uid);
+    let closing = Closing {
+        epoch: 1,
+        children: vec![ShardId::FIRST],
+    };
+    let forced = volumes.force_leader(found.expect("created"), Some(&closing));
+    forced.await.expect("it is a voter");
+    // Gateways recognise a lost shard by this end.
+    let end = handle().high_watermark().await.expect("readable");
+    assert_eq!(
+        (end.phase, end.next_ordinal, end.last_arrival),
+        (ShardPhase::Closed, 0, initial.arrival_floor)
+    );
+}
+
+#[tokio::test]
 async fn a_replica_that_missed_the_close_does_not_confirm_that_the_shard_is_open() {
     let cluster = connected(3, Limits::unlimited(), |from, to| from != 0 && to != 0).await;
     let parent = Shard {

@@ -185,7 +185,7 @@ impl RemoteLogs {
         Self { pods }
     }
 
-    /// Creates an empty log of a child on `holder`, whose other members are disks that do not exist. The child has then lost its
+    /// Creates an empty log of a shard on `holder`, whose other members are disks that do not exist. The shard has then lost its
     /// majority: it accepts no record, and only a forced recovery closes it.
     pub async fn create_without_majority(
         &self,

@@ -1,5 +1,5 @@
-# Values of the Anabranch chart. The defaults suit a cluster on a laptop: about 200 MiB of memory and 0.1 CPU when idle.
-# Comments with PRODUCTION name what to change before you store records that matter.
+# Values of the Anabranch chart. The defaults keep three replicas of every record, and fit on one node.
+# Comments with PRODUCTION name what only you can choose: zones, sizes, certificates, keys and a bucket.
 
 # AWS account of the namespace: 12 digits in quotes. It is part of every ARN. If you change it later, every client has to
 # change too.
@@ -35,12 +35,15 @@ podUser: 65532
 # Address that all pods listen on. "::" is IPv6 and IPv4, or only IPv4 on a node without IPv6. 0.0.0.0 is only IPv4.
 listenAddress: "::"
 
-# CPU and memory of the pods that the operator creates, if their manifest sets none. A namespace with a quota needs them.
+# CPU and memory of the pods that the operator creates, if their manifest sets none. The CPU request also applies if the manifest
+# says nothing of CPU.
 defaultResources:
-  # For shard pods: {requests: {cpu: 1, memory: 1Gi}, limits: {memory: 1Gi}}.
-  shard: {}
+  # For shard pods.
+  shard:
+    requests: {cpu: 100m, memory: 256Mi}
   # For the functions of pipes.
-  function: {}
+  function:
+    requests: {cpu: 100m}
   # For the sidecar of each function. Empty: requests of 10m and 16Mi, and a limit of 128Mi.
   sidecar: {}
 
@@ -82,7 +85,7 @@ crds:
 allowAnonymous: false
 
 credentials:
-  # Create an access key with all permissions at the first install, in a Secret that later upgrades keep.
+  # Let the first gateway generate an access key with all permissions, in a Secret that upgrades and rollbacks keep.
   # PRODUCTION: use this key for administration only, and create keys with fewer permissions for applications. Each Secret
   # of the namespace with the label anabranch.dev/credentials: "true" is one key: accessKeyId, secretAccessKey and optionally
   # userName, accountId and allow. Changes take effect without a restart.
@@ -143,11 +146,11 @@ operator:
     serviceAccountName: anabranch-operator
   # Number of operator pods. With two, one is the leader and the other on standby. With one, changes to streams wait while it
   # restarts. Puts and reads continue without an operator, also in the middle of a reshard.
-  replicas: 1
+  replicas: 2
   # CPU and memory of each pod.
   resources:
-    requests: {cpu: 10m, memory: 64Mi}
-    limits: {memory: 256Mi}
+    requests: {cpu: 100m, memory: 128Mi}
+    limits: {memory: 768Mi}
   # PodDisruptionBudget. Applies to two or more replicas.
   podDisruptionBudget: {maxUnavailable: 1}
   # Node selector of the pods.
@@ -172,11 +175,11 @@ operator:
   extraEnv: []
 
 gateway:
-  # Number of gateway pods. They are stateless. PRODUCTION: at least 2, so that puts continue when a node fails.
+  # Number of gateway pods. They are stateless. PRODUCTION: two for each zone.
   replicas: 2
   # CPU and memory of each pod. Request bodies get an eighth of the memory limit, at most 256 MiB. Further puts are throttled.
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
+    requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 512Mi}
   autoscaling:
     # Scale the gateways with a HorizontalPodAutoscaler. Requires metrics-server. Replaces `replicas`.
@@ -194,11 +197,11 @@ gateway:
   # ShardPool for streams that are created through the AWS API (CreateStream). Empty: each of these streams gets its own pods.
   defaultPool: shared
   # Key of at least 32 characters that protects shard iterators, pagination tokens and temporary credentials. By default, the
-  # first gateway generates it, and upgrades keep it. Anyone with it can assume every role, so keep it out of Git.
+  # first gateway generates it, and it stays after an uninstallation. Anyone with it can assume every role, so keep it out of Git.
   tokenKey: ""
-  # Replicas of each shard of streams that are created through the AWS API: 1, 3 or 5. PRODUCTION: 3, because with 1 the loss
-  # of a disk loses records.
-  defaultReplicationFactor: 1
+  # Replicas of each shard of streams that are created through the AWS API: 1, 3 or 5. Existing streams keep theirs. With 1,
+  # the loss of a disk loses records.
+  defaultReplicationFactor: 3
   # Offer CreateChannel and the other operations of channels. Gateways then may write Pipe objects.
   channels: true
   # How long a stopping pod may take to finish in-flight requests.
@@ -229,7 +232,7 @@ gateway:
 # Workers run the pipes of the namespace: they send the records of streams to functions, databases and other targets.
 worker:
   # Number of worker pods. They share the pipes. With two or more, a pipe continues within seconds when a node fails.
-  replicas: 1
+  replicas: 2
   # Secret with accessKeyId and secretAccessKey. The key needs the permissions to read the streams of all pipes. Defaults to the
   # key of credentials.create. Without any key, there are no workers. Changes take effect without a restart.
   credentialsSecretName: ""
@@ -241,7 +244,7 @@ worker:
   admissionPolicy: auto
   # CPU and memory of each pod. A pipe to S3 collects up to 64 MiB for each folder.
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
+    requests: {cpu: 100m, memory: 128Mi}
     limits: {memory: 1Gi}
   # Node selector of the pods.
   nodeSelector: {}
@@ -328,8 +331,8 @@ pool:
   name: shared
   # Fixed number of pods. null: the number follows the shards, between minReplicas and maxReplicas.
   replicas: null
-  # Minimum number of pods. PRODUCTION: at least 3, for three replicas of each shard on three nodes.
-  minReplicas: 1
+  # Minimum number of pods. Each replica of a shard needs a pod of its own.
+  minReplicas: 3
   # Maximum number of pods.
   maxReplicas: 10
   # Replicas of open shards for each pod. More open shards require more pods. Closed shards count only by their bytes.
@@ -343,7 +346,7 @@ pool:
     storageClassName: ""
   # CPU and memory of each pod.
   resources:
-    requests: {cpu: 50m, memory: 128Mi}
+    requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
   # Spread over nodes and zones: Preferred, Required (evenly over the nodes, or pods stay pending) or Disabled.
   topologySpread: Preferred

@@ -59,6 +59,26 @@ def test_the_peers_extend_those_of_the_production_values():
     assert all(peer in admitted for peer in [*production, *PEERS["networkPolicy"]["clients"]])
 
 
+def test_the_rules_for_a_mesh_open_its_tunnel_in_both_directions():
+    (mesh,) = (it for it in examples("../internals/kubernetes.md") if "networkPolicy" in it)
+    documents = with_values(mesh)
+    tunnel = {"ports": [{"port": 15008}]}
+    assert tunnel in spec(documents, "NetworkPolicy", "anabranch-extra")["ingress"]
+    for component in ("gateway", "operator"):
+        assert tunnel in spec(documents, "NetworkPolicy", f"anabranch-{component}")["egress"]
+
+
+def test_the_production_values_add_no_replicas_but_gateways():
+    def counts(values):
+        documents = rendered(values)
+        gateway = spec(documents, "Deployment", "anabranch-gateway")["template"]["spec"]["containers"][0]
+        (factor,) = (it["value"] for it in gateway["env"] if it["name"] == "ANABRANCH_DEFAULT_REPLICATION_FACTOR")
+        operators, workers = (spec(documents, "Deployment", f"anabranch-{it}")["replicas"] for it in ("operator", "worker"))
+        return int(factor), spec(documents, "ShardPool", "shared")["minReplicas"], operators, workers
+
+    assert counts(CHART / "values.yaml") == counts(PRODUCTION) == (3, 3, 2, 2)
+
+
 def test_the_required_version_is_the_oldest_that_the_chart_accepts():
     (minor,) = map(int, re.findall(r"Kubernetes 1\.(\d+) or newer", REQUIREMENTS))
     assert helm("template", CHART, f"--kube-version=1.{minor}.0").returncode == 0

@@ -24,6 +24,10 @@ from image import anabranch as image
 CHART = image.ROOT / "charts" / "anabranch"
 #: An operator that leads looks at every disk within this time.
 OPERATOR_LOOK_SECONDS = 10
+#: Nobody waits for a minute here until a pool is quiet, or for ten until a pod is given up.
+SHORT_WAITS = ("--set", "placement.rebalanceAfterSeconds=5,placement.replaceAfterSeconds=10")
+#: The arguments of Helm's that an installation starts from. For the chart's own defaults, call `install(cluster, namespace, base=())`.
+LIGHT = ("--values", str(Path(__file__).with_name("light-values.yaml")), *SHORT_WAITS)
 
 
 def target_dir() -> Path:
@@ -265,21 +269,21 @@ def load_image(cluster: Cluster) -> None:
     cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
 
 
-def install(cluster: Cluster, namespace: str, *more: str) -> Installation:
+def install(cluster: Cluster, namespace: str, *more: str, base: tuple[str, ...] = LIGHT) -> Installation:
     """As a user does it: the image, then the chart, with more arguments of Helm's."""
     load_image(cluster)
     make_namespace(cluster, namespace)
-    return release_with_kinds(cluster, namespace, *more)
+    return release_with_kinds(cluster, namespace, *more, base=base)
 
 
-def release_with_kinds(cluster: Cluster, namespace: str, *more: str) -> Installation:
+def release_with_kinds(cluster: Cluster, namespace: str, *more: str, base: tuple[str, ...] = LIGHT) -> Installation:
     """A release that may be the first of the cluster."""
     # The first installation defines the kinds. Helm would not wait for those of another one.
     with cluster.once("kinds") as is_first:
         defines_kinds = is_first
     if not defines_kinds:
         cluster.kubectl.until_established("--filename", CHART / "crds")
-    return release(cluster, namespace, *more)
+    return release(cluster, namespace, *more, base=base)
 
 
 def make_namespace(cluster: Cluster, name: str) -> None:
@@ -287,19 +291,16 @@ def make_namespace(cluster: Cluster, name: str) -> None:
     cluster.kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")
 
 
-def release(cluster: Cluster, namespace: str, *more: str, chart: Path = CHART, helm_major: int = 4) -> Installation:
+def release(
+    cluster: Cluster, namespace: str, *more: str, base: tuple[str, ...] = LIGHT, chart: Path = CHART, helm_major: int = 4
+) -> Installation:
     """The chart in one namespace, with more arguments of Helm's."""
     helm = [str(binaries.helm(helm_major)), "--kubeconfig", str(cluster.kubectl.kubeconfig), "--namespace", namespace]
     # A cluster that was given has the image from a registry of its own: a file of values says which.
     file = os.environ.get("ANABRANCH_E2E_VALUES")
     values = ["--values", file] if file else ["--set", "image.pullPolicy=Never"]
-    # Nobody waits for a minute here until a pool is quiet, or for ten until a pod is given up.
-    values += ["--set", "placement.rebalanceAfterSeconds=5,placement.replaceAfterSeconds=10"]
-    if chart == CHART:
-        # As much as a gateway requests. On two busy cores, a pod without a request gets no CPU time for a minute.
-        values += ["--set", "defaultResources.shard.requests.cpu=50m,defaultResources.function.requests.cpu=50m"]
     installation = Installation(cluster, namespace, helm)
-    done = installation.run_helm("install", str(chart), *values, *more)
+    done = installation.run_helm("install", str(chart), *base, *values, *more)
     assert done.returncode == 0, done.stderr
     return installation
 

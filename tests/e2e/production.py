@@ -7,14 +7,15 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from e2e.installation import CHART, Installation, install, load_image
+from e2e.installation import CHART, SHORT_WAITS, Installation, install, load_image
 from harness.cluster import Cluster
 
 COMPONENTS = ("operator", "gateway", "worker", "pool")
 VALUES = (
     *(f"{part}.resources.requests.{it}" for part in COMPONENTS for it in ("cpu=50m", "memory=64Mi")),
+    *(f"defaultResources.{pods}.requests.cpu=50m" for pods in ("shard", "function")),
     "pool.storage.size=1Gi",
-    # The chart's default, which `install` shortens.
+    # The chart's default, which SHORT_WAITS shortens.
     "placement.replaceAfterSeconds=600",
 )
 
@@ -34,7 +35,7 @@ def install_production(
     pending = Installation(cluster, namespace, [])
     # The certificate names the address of the Service, so it is created while Helm waits for the gateways.
     with ThreadPoolExecutor(1) as threads:
-        installing = threads.submit(install, cluster, namespace, *arguments)
+        installing = threads.submit(install, cluster, namespace, *arguments, base=SHORT_WAITS)
         pending.until("the Service exists", lambda: installing.done() or pending.get("service", "anabranch"), 240)
         if not installing.done():
             if create_secrets:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cluster import binaries
-from e2e.installation import CHART, Installation, LightLoad, make_namespace, release_with_kinds
+from e2e.installation import CHART, LIGHT, Installation, LightLoad, make_namespace, release_with_kinds
 from e2e.test_workload_identity import assume, blocks, create_role, endpoints, put_at_every_gateway
 from harness import kinesis as k
 from harness.server import binary
@@ -82,7 +82,7 @@ def test_a_gateway_generates_the_keys_of_a_rendered_chart(cluster) -> None:
     make_namespace(cluster, "rendered")
     installation = Installation(cluster, "rendered", [])
     helm = [binaries.helm(), "template", "anabranch", CHART, "--namespace=rendered", "--set=image.pullPolicy=Never"]
-    rendered = subprocess.run([*helm, "--no-hooks"], capture_output=True, text=True, check=True).stdout
+    rendered = subprocess.run([*helm, *LIGHT, "--no-hooks"], capture_output=True, text=True, check=True).stdout
     with cluster.once("kinds"):
         installation.kubectl("apply", "--server-side", "--force-conflicts", "--filename", CHART / "crds")
         installation.cluster.kubectl.until_established("--filename", CHART / "crds")

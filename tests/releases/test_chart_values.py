@@ -14,6 +14,11 @@ from releases import interface
 CHART = interface.ROOT / "charts" / "anabranch"
 #: Values that 0.7.0 has removed.
 REMOVED_VALUES = {".prometheusRules.deprecatedAlerts = false"}
+#: Defaults that 0.7.0 has raised.
+RAISED_DEFAULTS = re.compile(
+    r"\.(gateway\.defaultReplicationFactor|pool\.minReplicas|(operator|worker)\.replicas|operator\.resources\.limits\.memory"
+    r"|(operator|gateway|worker|pool)\.resources\.requests\.\w+) = "
+)
 
 
 @pytest.fixture(scope="module")
@@ -59,7 +64,7 @@ def cases(source):
 def test_every_value_exists_with_the_same_default(tmp_path):
     charts = (interface.LAST.unpack(tmp_path) / "charts" / "anabranch", CHART)
     released, today = (leaves("", yaml.safe_load((chart / "values.yaml").read_text())) for chart in charts)
-    assert released - today - REMOVED_VALUES == set()
+    assert {it for it in released - today - REMOVED_VALUES if not RAISED_DEFAULTS.match(it)} == set()
 
 
 def test_values_change_the_same_objects_in_the_same_way(render, tmp_path):

@@ -17,6 +17,8 @@ from releases.interface import LAST, run
 
 #: Fields of the status that 0.7.0 has removed. `Allowed` and `RecordsPerSecond` have their content.
 REMOVED_FIELDS = {"MayDiscard", "Rate"}
+#: Flags whose default 0.7.0 has raised from 1 to 3.
+RAISED_DEFAULTS = {"--default-replication-factor", "--restore-factor"}
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +31,8 @@ def test_every_command_has_its_arguments_with_the_same_defaults_variables_and_va
     for command, arguments in LAST.recorded("commands").items():
         for argument, facts in arguments.items():
             today = commands.get(command, {}).get(argument)
-            if today is None or not set(facts) <= set(today):
+            changed = {"default 1"} if argument in RAISED_DEFAULTS else set()
+            if today is None or not set(facts) - changed <= set(today):
                 lost.append(f"{command} {argument}: was {facts}, is {today}")
     assert lost == []
 

@@ -14,8 +14,8 @@ from reference.schema import Schema, type_name
 HEADER = ("Value", "Type", "Default", "Description")
 KEY = re.compile(r"( *)(\w+):( .*)?")
 INTRODUCTION = """\
-Every value of the Helm chart. The defaults suit a cluster on a laptop. PRODUCTION marks what to change before you store records
-that matter. [Kubernetes](../deploy/kubernetes.md) shows how to install the chart."""
+Every value of the Helm chart. The defaults keep three replicas of every record, and fit on one node. PRODUCTION marks what only
+you can choose. [Kubernetes](../deploy/kubernetes.md) shows how to install the chart."""
 
 KeyPath = tuple[str, ...]
 

@@ -16,6 +16,12 @@
 {{- if and $.Values.pool.create (ne . $.Values.pool.name) -}}
 {{- fail (printf "gateway.defaultPool is %s, but the chart creates the pool %s: use the same name, or set pool.create to false if the pool already exists" . $.Values.pool.name) -}}
 {{- end -}}
+{{- $bound := kindIs "invalid" $.Values.pool.replicas | ternary "maxReplicas" "replicas" -}}
+{{- $pods := get $.Values.pool $bound | int -}}
+{{- $factor := int $.Values.gateway.defaultReplicationFactor -}}
+{{- if and $.Values.pool.create (lt $pods $factor) -}}
+{{- fail (printf "pool.%s is %d, but each new stream needs %d pods: raise it, or lower gateway.defaultReplicationFactor" $bound $pods $factor) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 

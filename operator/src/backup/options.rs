@@ -76,7 +76,7 @@ pub struct BackupArgs {
         long,
         value_name = "1|3|5",
         env = "ANABRANCH_RESTORE_FACTOR",
-        default_value_t = 1
+        default_value_t = 3
     )]
     pub restore_factor: u32,
 }

@@ -12,10 +12,16 @@ const PART_OF: &str = "app.kubernetes.io/part-of";
 /// The Cluster Autoscaler removes no node on which a pod has an `emptyDir` that this annotation does not list.
 const DISPOSABLE_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 
-/// The `resources` of a container: `own`, or `default` if `own` is empty. The two are not merged, because a default
-/// request could exceed a limit of the template.
+/// The `resources` of a container: `own`, or `default` if `own` is empty. Only a missing CPU request is merged, because
+/// another default request could exceed a limit of the template.
 pub fn resources_or(own: &PodResources, default: Option<&PodResources>) -> Value {
-    json!(default.filter(|_| own.is_empty()).unwrap_or(own))
+    let mut resources = default.filter(|_| own.is_empty()).unwrap_or(own).clone();
+    // Busy neighbours starve a pod without a CPU request. Kubernetes takes a limit as the request.
+    let has_cpu = resources.requests.contains_key("cpu") || resources.limits.contains_key("cpu");
+    if !has_cpu && let Some(cpu) = default.and_then(|it| it.requests.get("cpu")) {
+        resources.requests.insert("cpu".to_owned(), cpu.clone());
+    }
+    json!(resources)
 }
 
 /// Adds `own` and the installation's settings to a pod template with one container. The labels that it has already win.

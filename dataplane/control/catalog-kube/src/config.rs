@@ -1,5 +1,7 @@
 //! The settings of a [`KubernetesCatalog`](crate::KubernetesCatalog).
 
+use anabranch_crds::data_stream::Replication;
+
 #[derive(Debug, Clone)]
 pub struct CatalogConfig {
     /// A namespace corresponds to one AWS account and region.
@@ -32,7 +34,7 @@ impl Default for NewStreamDefaults {
     fn default() -> Self {
         Self {
             pool: None,
-            replication_factor: 1,
+            replication_factor: Replication::default().factor,
         }
     }
 }

@@ -94,9 +94,9 @@ pub struct GatewayOptions {
         long,
         value_name = "NUMBER",
         env = "ANABRANCH_DEFAULT_REPLICATION_FACTOR",
-        default_value = "1",
+        default_value = "3",
         value_parser = clap::builder::PossibleValuesParser::new(["1", "3", "5"])
-            .map(|text| text.parse::<u32>().unwrap_or(1))
+            .map(|text| text.parse::<u32>().expect("each possible value is a number"))
     )]
     pub default_replication_factor: u32,
 

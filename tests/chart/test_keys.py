@@ -51,29 +51,30 @@ def test_upgrades_keep_the_random_keys_of_a_released_chart(kubectl, tmp_path):
     release.helm("uninstall")
 
 
-def test_an_upgrade_keeps_a_rotated_access_key(kubectl):
+def test_a_rollback_and_an_upgrade_keep_replaced_keys(kubectl):
     release = Release(kubectl, "rotated-key")
     release.helm("install", CHART)
-    release.generate("credentials", secretAccessKey="rotated")
-    keys = release.keys()
+    release.generate("credentials", accessKeyId="first", secretAccessKey="first")
+    release.generate("token-key", key="first" * 8)
     release.helm("upgrade", CHART, "--set=gateway.replicas=3")
-    assert release.keys() == keys
-    release.helm("uninstall")
-
-
-def test_upgrades_and_rollbacks_keep_generated_keys_until_values_replace_them(kubectl):
-    release = Release(kubectl, "generated-keys")
-    release.helm("install", CHART)
-    assert release.keys()[0].keys() >= {"accessKeyId", "secretAccessKey"}, "scripts read them before a gateway runs"
-    release.generate("token-key", key="generated" * 4)
+    release.generate("credentials", secretAccessKey="rotated")
+    release.generate("token-key", key="rotated" * 8)
     keys = release.keys()
-    for step in (("upgrade", CHART, "--set=gateway.replicas=3"), ("rollback", "1")):
+    for step in (("rollback", "1"), ("rollback", "2"), ("upgrade", CHART)):
         release.helm(*step)
         assert release.keys() == keys, step
     release.helm("uninstall")
+
+
+def test_a_new_installation_keeps_generated_keys_until_values_replace_them(kubectl):
+    release = Release(kubectl, "generated-keys")
     release.helm("install", CHART)
-    assert release.keys()[0] == keys[0], "programs know the access key"
+    release.generate("credentials", accessKeyId="generated", secretAccessKey="generated")
     release.generate("token-key", key="generated" * 4)
+    keys = release.keys()
+    release.helm("uninstall")
+    release.helm("install", CHART)
+    assert release.keys() == keys, "programs know the access key, and hold iterators"
     release.helm("upgrade", CHART, f"--set=credentials.secretAccessKey={'given' * 8},gateway.tokenKey={'given' * 8}")
     credentials, token_key = release.keys()
     assert credentials["secretAccessKey"] == token_key["key"] != keys[1]["key"]

@@ -1,16 +1,6 @@
-{{- /* An access key with all permissions. Entries that leave `stringData` stay in the Secret, so upgrades keep the key. */ -}}
+{{- /* An access key with all permissions. Unless it is given, the first gateway generates it. No revision of the release contains it
+       then, so a rollback cannot bring back a replaced key. Entries that leave `stringData` stay in the Secret. */ -}}
 {{- if .Values.credentials.create }}
-{{- $id := .Values.credentials.accessKeyId }}
-{{- $secret := .Values.credentials.secretAccessKey }}
-{{- /* Scripts read the key right after `helm install`. Without a cluster, as under Argo CD, the list is empty and the output
-       must not change. The first gateway generates the key then. */}}
-{{- if and .Release.IsInstall (lookup "v1" "Secret" .Release.Namespace "") }}
-{{- $found := (lookup "v1" "Secret" .Release.Namespace (include "anabranch.credentials" .)).data | default dict }}
-{{- if not $found.secretAccessKey }}
-{{- $id = $id | default (printf "AKIA%s" (randAlphaNum 16 | upper)) }}
-{{- $secret = $secret | default (randAlphaNum 40) }}
-{{- end }}
-{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -21,10 +11,10 @@ metadata:
     anabranch.dev/credentials: "true"
 type: Opaque
 stringData:
-  {{- with $id }}
+  {{- with .Values.credentials.accessKeyId }}
   accessKeyId: {{ . | quote }}
   {{- end }}
-  {{- with $secret }}
+  {{- with .Values.credentials.secretAccessKey }}
   secretAccessKey: {{ . | quote }}
   {{- end }}
   userName: administrator

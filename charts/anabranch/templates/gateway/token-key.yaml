@@ -7,7 +7,8 @@ kind: Secret
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  {{- include "anabranch.metadata" (list . "gateway") | nindent 2 }}
+  # Consumers hold iterators of the streams that outlive the release, so it is kept when the release is uninstalled.
+  {{- include "anabranch.metadata" (list . "gateway" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 type: Opaque
 {{- if .Values.gateway.tokenKey }}
 stringData:

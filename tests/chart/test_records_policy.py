@@ -34,10 +34,12 @@ class Applied:
         command = [self.kubectl.program, "--kubeconfig", self.kubectl.kubeconfig, f"--namespace={NAMESPACE}", *arguments]
         return subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=120).stderr
 
-    def apply(self, spec: dict, *flags: str) -> str:
+    def manifest(self, spec: dict) -> str:
         whole = {"shards": 1, **spec} if self.kind == "DataStream" else spec
-        manifest = {"apiVersion": "anabranch.dev/v1alpha1", "kind": self.kind, "metadata": {"name": self.name}, "spec": whole}
-        return self.request("apply", "--filename=-", *TOOLS[self.tool], *flags, stdin=json.dumps(manifest))
+        return json.dumps({"apiVersion": "anabranch.dev/v1alpha1", "kind": self.kind, "metadata": {"name": self.name}, "spec": whole})
+
+    def apply(self, spec: dict, *flags: str) -> str:
+        return self.request("apply", "--filename=-", *TOOLS[self.tool], *flags, stdin=self.manifest(spec))
 
     def patch(self, patch: dict, *flags: str) -> str:
         return self.request("patch", self.kind, self.name, "--type=merge", f"--patch={json.dumps(patch)}", *flags)
@@ -85,6 +87,20 @@ def test_a_dropped_line_does_not_stop_the_encryption(kubectl: Kubectl, tool: str
     assert "stored unencrypted" in stream.patch({"spec": {"encryption": None}}, "--field-manager=anabranch")
     assert stream.apply({}) == ""
     assert "encryption" not in stream.spec()
+
+
+def test_a_replacement_or_a_release_that_omits_a_field_changes_nothing(kubectl: Kubectl) -> None:
+    """Helm 3 and Flux send a plain patch with `null` for each field that an upgrade or a rollback drops."""
+    whole = {**ENCRYPTED, "retention": "7d"}
+    stream = Applied(kubectl, "server-side", whole)
+    before = stream.spec()
+    for field in whole:
+        rest = {name: value for name, value in whole.items() if name != field}
+        assert f"spec.{field} is missing" in stream.request("replace", "--filename=-", stdin=stream.manifest(rest))
+        for manager in ("helm", "helm-controller"):
+            assert f"spec.{field} is missing" in stream.patch({"spec": {field: None}}, f"--field-manager={manager}")
+    assert stream.spec() == before
+    assert "stored unencrypted" in stream.patch({"spec": {"encryption": None}})
 
 
 def test_a_forced_apply_does_not_answer_a_denial_by_deleting_the_stream(kubectl: Kubectl) -> None:

@@ -12,8 +12,8 @@ def production_spec(kind: str, name: str, *arguments: str) -> dict:
     return next(it["spec"] for it in documents if (it["kind"], it["metadata"]["name"]) == (kind, name))
 
 
-@pytest.mark.parametrize(("version", "value"), [("1.30.9", None), ("1.31.0-eks-1", "PreferClose"), ("1.34.0", "PreferSameZone")])
-def test_the_service_uses_the_value_that_the_cluster_knows(version: str, value: str | None) -> None:
+@pytest.mark.parametrize(("version", "value"), [("1.30.9", None), ("1.31.0-eks-1", "PreferClose"), ("1.34.0", "PreferClose")])
+def test_the_service_uses_the_value_that_all_proxies_know(version: str, value: str | None) -> None:
     assert production_spec("Service", "anabranch", f"--kube-version={version}").get("trafficDistribution") == value
 
 

@@ -22,9 +22,9 @@ spec:
   {{- with .Values.service.externalTrafficPolicy }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
-  {{- /* Kubernetes 1.30 drops the field, and 1.34 has renamed its value. */}}
+  {{- /* Kubernetes 1.30 drops the field. Since 1.34 the value is also called PreferSameZone, which many versions of Cilium ignore. */}}
   {{- if and .Values.service.preferSameZone (semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version) }}
-  trafficDistribution: {{ semverCompare ">=1.34.0-0" .Capabilities.KubeVersion.Version | ternary "PreferSameZone" "PreferClose" }}
+  trafficDistribution: PreferClose
   {{- end }}
   {{- with .Values.service.ipFamilyPolicy }}
   ipFamilyPolicy: {{ . }}

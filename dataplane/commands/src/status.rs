@@ -146,12 +146,13 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
         by_level.then_with(|| traffic(other).total_cmp(&traffic(one)))
     });
     let left_out = streams.len().saturating_sub(STREAMS_MAX);
-    let header = ["STREAM", "SHARDS", "IN", "OUT", "LAG", "HEALTH"];
+    let header = ["STREAM", "SHARDS", "REPLICAS", "IN", "OUT", "LAG", "HEALTH"];
     let rows = streams.iter().take(STREAMS_MAX).map(|stream| {
         let worst = stream.worst_consumer.as_ref();
         vec![
             stream.stream_name.clone(),
             stream.open_shards.to_string(),
+            stream.replicas.map_or("-".to_owned(), |it| it.to_string()),
             bytes_per_second(stream.rates.incoming_bytes),
             bytes_per_second(stream.rates.outgoing_bytes),
             match worst {
@@ -203,8 +204,11 @@ fn describe(details: &StreamDetails) -> String {
         outgoing_bytes,
         ..
     } = stream.rates;
+    let replicas = stream.replicas.map_or(String::new(), |count| {
+        format!(" with {}", counted(count.into(), "replica"))
+    });
     let mut parts = vec![format!(
-        "{}: {}{}\n{}, {} in ({incoming_records:.0} records/s), {} out",
+        "{}: {}{}\n{}{replicas}, {} in ({incoming_records:.0} records/s), {} out",
         stream.stream_name,
         level_prefix(stream.health.level),
         stdout.field(&stream.health.text),
@@ -470,6 +474,7 @@ mod tests {
             status: "ACTIVE".to_owned(),
             mode: "PROVISIONED".to_owned(),
             open_shards: 2,
+            replicas: Some(3),
             rates: Rates {
                 incoming_bytes,
                 ..Rates::default()
@@ -492,10 +497,10 @@ mod tests {
         ]);
         assert_eq!(
             text,
-            "STREAM  SHARDS  IN         OUT  LAG  HEALTH\n\
-             c       2       -          -    -    ERROR: Text.\n\
-             b       2       2.9 MiB/s  -    -    Text.\n\
-             a       2       10 B/s     -    -    Text."
+            "STREAM  SHARDS  REPLICAS  IN         OUT  LAG  HEALTH\n\
+             c       2       3         -          -    -    ERROR: Text.\n\
+             b       2       3         2.9 MiB/s  -    -    Text.\n\
+             a       2       3         10 B/s     -    -    Text."
         );
         let mut without_tables = stream("a", Level::Error, 10.0);
         without_tables.health.is_shared = true;

@@ -14,7 +14,7 @@ use anabranch_client::command::{
     print_json, print_line, print_message,
 };
 use anabranch_client::{Kinesis, STATUS_POLL_INTERVAL, rfc3339, stream_summary, wait_until_active};
-use anabranch_status::shapes::{ConsumerKind, Size};
+use anabranch_status::shapes::{ConsumerKind, Size, StreamStatus};
 use anabranch_wire::shapes::{
     CreateStreamInput, DeleteStreamInput, ListStreamsInput, ListStreamsOutput,
     StreamDescriptionSummary, StreamModeDetails, StreamSummary,
@@ -445,9 +445,9 @@ async fn warn_of_autoscaler(kinesis: &Kinesis, name: &str, count: i32) {
 async fn describe(name: &str, common: &CommonArgs) -> Result<(), Failure> {
     let kinesis = common.client.connect()?;
     let stream = stream_summary(&kinesis, name).await?;
-    let size = size::fetch(&kinesis, name).await;
-    // An endpoint that tells no size, such as AWS, has no manifests either.
-    let manifest = if size.is_some() {
+    let status = size::fetch(&kinesis, name).await;
+    // An endpoint that tells no status, such as AWS, has no manifests either.
+    let manifest = if status.is_some() {
         objects::manifest_of(&kinesis, Kind::DataStream, name)
             .await
             .ok()
@@ -455,7 +455,7 @@ async fn describe(name: &str, common: &CommonArgs) -> Result<(), Failure> {
         None
     };
     let autoscaling = manifest.as_ref().map(|it| &it["spec"]["autoscaling"]);
-    show(&stream, size.as_ref(), autoscaling, common)
+    show(&stream, status.as_ref(), autoscaling, common)
 }
 
 async fn delete(
@@ -526,13 +526,18 @@ async fn delete(
 /// `autoscaling` is that field of the manifest, if the manifest is known.
 fn show(
     stream: &StreamDescriptionSummary,
-    size: Option<&Size>,
+    status: Option<&StreamStatus>,
     autoscaling: Option<&Value>,
     common: &CommonArgs,
 ) -> Result<(), Failure> {
+    let size = status.and_then(|status| status.size.as_ref());
+    let replicas = status.and_then(|status| status.replicas);
     match common.output.output {
         Output::Json => {
             let mut all = with_size(details_as_json(stream), size);
+            if let Some(replicas) = replicas {
+                all["replicas"] = replicas.into();
+            }
             if let Some(autoscaling) = autoscaling {
                 all["autoscaling"] = autoscaling.clone();
             }
@@ -540,6 +545,7 @@ fn show(
         }
         Output::Text => {
             let mut rows = details(stream);
+            rows.extend(replicas.map(|count| vec!["replicas".to_owned(), count.to_string()]));
             rows.extend(size.into_iter().flat_map(size::rows));
             rows.extend(autoscaling.map(|settings| autoscaling_row(stream, settings)));
             print_line(align_columns(&rows).trim_end())?;

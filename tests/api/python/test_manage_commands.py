@@ -158,7 +158,9 @@ def test_streams_are_listed_by_size_and_described_with_their_autoscaling(server)
     assert listed() == [("sized-a",), ("sized-b",)]
     assert listed("--sort", "size") == listed("list", "--sort", "size") == [("sized-b", "2"), ("sized-a", "0")]
     assert "autoscaling 1 to 4 shards" in " ".join(run(server, "streams", "describe", "sized-a").stdout.split())
-    assert json.loads(run(server, "streams", "describe", "sized-b", "-o", "json").stdout)["autoscaling"] is None
+    described = json.loads(run(server, "streams", "describe", "sized-b", "-o", "json").stdout)
+    assert (described["autoscaling"], described["replicas"]) == (None, 1)
+    assert " with 1 replica, " in run(server, "status", "sized-b").stdout
 
 
 def test_flags_create_and_change_a_stream(server):

@@ -255,6 +255,7 @@ pub(crate) async fn status(
         status: stream.status.to_string(),
         mode: stream.mode.to_string(),
         open_shards: stream.open_shard_count(),
+        replicas: fewest_replicas(stream),
         rates,
         curve: traffic::curve(periods.iter(), start, CURVE_STEP, CURVE_STEPS),
         worst_consumer: worst.map(|(consumer, lag)| WorstConsumer {
@@ -268,6 +269,13 @@ pub(crate) async fn status(
         size: None,
     };
     Assessment { status, problems }
+}
+
+fn fewest_replicas(stream: &Stream) -> Option<u32> {
+    let open = stream.shards.values().filter(|it| it.status.is_routable());
+    let pods = open.map(|shard| shard.replicas.len()).min()?;
+    // The shards of a single server name no pod.
+    u32::try_from(pods.max(1)).ok()
 }
 
 /// Withdraws the claim that no consumer is behind if one of `lags` has no known stream, and may read this one.

@@ -90,6 +90,8 @@ pub struct StreamStatus {
     pub status: String,
     pub mode: String,
     pub open_shards: u32,
+    /// The fewest replicas that are assigned to an open shard, healthy or not. `None` while the stream has no open shard.
+    pub replicas: Option<u32>,
     #[serde(flatten)]
     pub rates: Rates,
     /// `None` without traffic.

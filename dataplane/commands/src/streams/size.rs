@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use anabranch_client::command::group_digits;
 use anabranch_client::{Kinesis, Operation, rfc3339};
-use anabranch_status::shapes::{Size, StreamDetails};
+use anabranch_status::shapes::{Size, StreamDetails, StreamStatus};
 use anabranch_wire::Timestamp;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// `None` if the endpoint does not tell, such as AWS.
-pub(super) async fn fetch(kinesis: &Kinesis, stream: &str) -> Option<Size> {
+/// The status with the size of `stream`. `None` if the endpoint does not tell, such as AWS.
+pub(super) async fn fetch(kinesis: &Kinesis, stream: &str) -> Option<StreamStatus> {
     let input = json!({ "StreamName": stream });
     let call = kinesis.call(Operation::DESCRIBE_STREAM_STATUS, &input);
     let details: StreamDetails = timeout(TIMEOUT, call).await.ok()?.ok()?;
-    details.stream.size
+    Some(details.stream)
 }
 
 /// The bytes on all volumes and in the bucket. `None` unless one of them is known.

@@ -570,6 +570,7 @@ export type StreamStatus = Rates & {
   Status: string;
   Mode: string;
   OpenShards: number;
+  Replicas: number | null;
   Curve: Curve | null;
   WorstConsumer: WorstConsumer | null;
   HasUnknownLag: boolean;

@@ -8,7 +8,7 @@ import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
 import { LevelMark } from '../components/level';
 import { Message } from '../components/message';
-import { duration, shorten } from '../format';
+import { duration, plural, shorten } from '../format';
 import { ManageButtons, PurgeButton } from '../manage/buttons';
 import { to } from '../router';
 
@@ -92,6 +92,7 @@ export function StreamFrame({ name, screen, children }: Props) {
 const Settings = ({ stream }: { stream: StreamDetails }) => (
   <small class="end">
     {stream.Status !== 'ACTIVE' && `${stream.Status.toLowerCase()} · `}
+    {stream.Replicas !== null && `${plural(stream.Replicas, 'replica')} · `}
     {stream.Mode === 'ON_DEMAND' ? 'on-demand' : 'provisioned'} · records are kept for {duration(stream.RetentionHours * 3600)} ·{' '}
     {stream.IsEncrypted ? 'encrypted' : 'not encrypted'}
   </small>

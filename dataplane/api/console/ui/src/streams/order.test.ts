@@ -8,6 +8,7 @@ const stream = (StreamName: string, Level: Level, IncomingBytes: number, seconds
   Status: 'ACTIVE',
   Mode: 'PROVISIONED',
   OpenShards: 1,
+  Replicas: 1,
   Curve: null,
   IncomingBytes,
   IncomingRecords: 0,

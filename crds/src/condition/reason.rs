@@ -84,6 +84,8 @@ pub enum Reason {
     DuplicateQueue,
     /// The state of a queue cannot be read: the message says why.
     NotMeasured,
+    /// The claim of a shard pod is being deleted, and its volume still has logs.
+    ClaimDeleted,
     /// A reason written by a later release. No status gets it, but a cached or replaced object may have it.
     #[serde(other)]
     Unrecognised,

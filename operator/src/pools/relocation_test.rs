@@ -54,6 +54,8 @@ struct Model {
     volumes: BTreeMap<PodName, Volume>,
     deleted_claims: usize,
     zones: u32,
+    /// Pods from this ordinal on find no node.
+    pods_max: u32,
 }
 
 impl Model {
@@ -78,6 +80,7 @@ impl Model {
             volumes: BTreeMap::new(),
             deleted_claims: 0,
             zones: 0,
+            pods_max: u32::MAX,
         }
     }
 
@@ -102,6 +105,17 @@ impl Model {
         self.observed.set = Some(set(self.observed.current_pods(), class));
     }
 
+    /// Deletes the claim of a pod that keeps running.
+    fn delete_claim(&mut self, ordinal: u32) {
+        let time = serde_json::from_value(json!("2026-01-01T00:00:00Z")).expect("a time");
+        self.observed.claims[ordinal as usize]
+            .metadata
+            .deletion_timestamp = Some(time);
+        let running = json!({ "metadata": { "name": pod("p", ordinal) } });
+        let running = serde_json::from_value(running).expect("a pod");
+        self.observed.pods.push(running);
+    }
+
     fn has_logs(&self, pod: &PodName) -> bool {
         self.with_orphans.contains(pod)
             || self
@@ -117,7 +131,7 @@ impl Model {
             let pod = pod("p", ordinal);
             let has_volume =
                 claim_of(observed, &pod).is_some_and(|it| class_of(it) != UNKNOWN_CLASS);
-            let is_up = has_volume && ordinal < observed.current_pods();
+            let is_up = has_volume && ordinal < observed.current_pods().min(self.pods_max);
             Candidate {
                 health: if is_up {
                     PodHealth::Up
@@ -345,4 +359,41 @@ fn a_running_pool_starts_a_pod_for_a_restored_claim() {
     assert_eq!(model.plan().pods, 1, "it has shrunk");
     model.observed.claims.push(made_by_hand("p-shards-2"));
     assert_eq!(model.plan().pods, 3);
+}
+
+#[test]
+fn the_volumes_of_deleted_claims_are_emptied_and_replaced() {
+    for (deleted, zones, pods_max) in [
+        (&[0][..], 0, 12),
+        (&[1], 3, 12),
+        (&[0, 1, 2], 0, 12),
+        (&[0, 1, 2], 3, 12),
+        // Only one more pod finds a node.
+        (&[0, 1, 2], 0, 4),
+    ] {
+        let mut model = Model::new(3, shards(&[3, 3, 3, 1, 1, 1], "p", 3));
+        model.zones = zones;
+        model.pods_max = pods_max;
+        for ordinal in deleted {
+            model.delete_claim(*ordinal);
+        }
+        assert_eq!(model.plan().replacement.endangered.len(), deleted.len());
+        let last = model.settle();
+        assert_eq!(last.replacement.progress, None, "{deleted:?}");
+        assert_eq!((last.pods, model.deleted_claims), (3, deleted.len()));
+    }
+}
+
+#[test]
+fn a_pod_that_is_deleted_with_its_claim_gets_no_replica_and_no_spare() {
+    let mut model = Model::new(3, shards(&[1, 1, 1], "p", 3));
+    model.delete_claim(2);
+    let deleted_at = model.observed.claims[2].metadata.deletion_timestamp.clone();
+    model.observed.pods[0].metadata.deletion_timestamp = deleted_at;
+    let new_shards = (7..10).map(|uid| shard_on(uid, &[], 1));
+    model.observed.shards.extend(new_shards);
+    let plan = model.plan();
+    assert_eq!((plan.pods, plan.placements.len()), (3, 3));
+    assert_eq!(plan.replacement.endangered, []);
+    assert!(plan.placements.iter().all(|(_, it)| it[0] != pod("p", 2)));
 }

@@ -1,12 +1,15 @@
-//! Replaces the volumes of a pool by those of another storage class, and removes a pool that its stream has left (ADR 20).
+//! Replaces the volumes that have an old storage class or a deleted claim, and removes a pool that its stream has left (ADR 20).
 //! It does no I/O.
 //!
 //! ```text
 //! mark the claims ─► add spare pods ─► move the replicas off one pod ─► delete its claim and pod ─► next pod ─► shrink
 //! ```
 //!
-//! **Invariant:** a claim is deleted only if it has no volume, or if no shard is assigned to its pod and the pod answers
-//! without a log.
+//! Kubernetes keeps a deleted claim until its pod is gone. The loss of its node would then destroy the volume, so all such pods
+//! are emptied at once.
+//!
+//! **Invariant:** a claim, or the pod of a deleted claim, is deleted only if the claim has no volume, or if no shard is assigned
+//! to the pod and the pod answers without a log.
 
 use std::collections::HashMap;
 
@@ -27,6 +30,8 @@ pub(super) struct Replacement {
     pub(super) pods: u32,
     /// Pods to delete with their claims now.
     pub(super) discarded: Vec<PodName>,
+    /// The pods that have logs on the volume of a deleted claim. They must not be restarted or evicted.
+    pub(super) endangered: Vec<PodName>,
     /// The text for the status. `None` if no volume is left to replace.
     pub(super) progress: Option<String>,
 }
@@ -85,6 +90,12 @@ fn is_deleted(claim: &PersistentVolumeClaim) -> bool {
     claim.metadata.deletion_timestamp.is_some()
 }
 
+/// Whether `pod` exists and is not being deleted, so that Kubernetes keeps its claim.
+fn keeps_claim(observed: &ObservedPool, pod: &PodName) -> bool {
+    let mut objects = observed.pods.iter().map(|it| &it.metadata);
+    objects.any(|it| it.name.as_deref() == Some(pod.as_str()) && it.deletion_timestamp.is_none())
+}
+
 pub(super) fn claim_of<'a>(
     observed: &'a ObservedPool,
     pod: &PodName,
@@ -115,20 +126,27 @@ fn is_empty(observed: &ObservedPool, candidate: &Candidate) -> bool {
 /// Plans the next step of the replacement, and sets the role of each candidate of `pool`.
 pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Replacement {
     let current_pods = observed.current_pods();
-    let spare_count = growth_step(pool) as usize;
+    let step = growth_step(pool) as usize;
     let candidates = &mut pool.candidates;
     let class = desired_class(observed);
     let mut plan = Replacement::default();
     let mut outdated = Vec::new();
     let mut last_with_logs = None;
-    let marked = observed.claims.iter().filter(|it| is_outdated(it, class));
-    let marked: HashMap<_, _> = marked
+    let marked: HashMap<_, _> = (observed.claims.iter())
+        .filter(|claim| is_outdated(claim, class) || is_deleted(claim))
         .filter_map(|claim| Some((shard_pod_of(claim)?, claim)))
         .collect();
     for (index, candidate) in candidates.iter_mut().enumerate() {
         let Some(&claim) = marked.get(&candidate.pod) else {
             continue;
         };
+        if !is_outdated(claim, class) && !keeps_claim(observed, &candidate.pod) {
+            // A user has given up the volume. Its pod must get no replica in its last seconds.
+            if candidate.health == PodHealth::Up {
+                candidate.role = PodRole::Leaving;
+            }
+            continue;
+        }
         candidate.role = if is_deleted(claim) {
             PodRole::Leaving
         } else {
@@ -145,17 +163,15 @@ pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Repl
             outdated.push(index);
             if !is_empty(observed, candidate) {
                 last_with_logs = Some(index);
+                if is_deleted(claim) {
+                    plan.endangered.push(candidate.pod.clone());
+                }
             }
         }
     }
 
     if let Some(last) = last_with_logs {
-        let spare = candidates[last + 1..]
-            .iter()
-            .filter(|candidate| candidate.health != PodHealth::Lost)
-            .take(spare_count)
-            .last();
-        plan.pods = spare.map_or(0, |spare| spare.pod.ordinal() + 1);
+        plan.pods = pods_with_spares(observed, candidates, last, plan.endangered.len(), step);
     }
     if observed.set.is_none() || is_class_changed(observed) {
         // The new claim would get the old class.
@@ -184,7 +200,7 @@ pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Repl
     let mut pods = candidates.iter().take(current_pods.max(plan.pods) as usize);
     let awaited = pods
         .find(|candidate| matches!(candidate.health, PodHealth::Unreachable | PodHealth::Absent));
-    let step = if let Some(Candidate { pod, .. }) = awaited {
+    let state = if let Some(Candidate { pod, .. }) = awaited {
         format!("waiting for pod {pod}: kubectl describe pod/{pod} pvc/data-{pod}")
     } else {
         let candidate = &mut candidates[next];
@@ -195,10 +211,30 @@ pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Repl
         describe_step(observed, candidate)
     };
     let count = outdated.len();
-    plan.progress = Some(format!(
-        "{count} volumes still have the old storage class; {step}"
-    ));
+    plan.progress = Some(format!("{count} volumes are still to be replaced; {state}"));
     plan
+}
+
+/// The size at which the pool has spare pods after `last`, the last pod to empty: one for each `endangered` pod, and whole
+/// `step`s, which keep the zones even.
+fn pods_with_spares(
+    observed: &ObservedPool,
+    candidates: &[Candidate],
+    last: usize,
+    endangered: usize,
+    step: usize,
+) -> u32 {
+    let is_usable = |candidate: &&Candidate| candidate.health != PodHealth::Lost;
+    let mut taken = candidates[..=last].iter().filter(is_usable).count();
+    if endangered > 0 {
+        // The next pods may keep their volumes, and have the other replicas of the same shards.
+        let (pods_min, _) = observed.pool.spec.bounds();
+        let factors = observed.shards.iter().map(|shard| shard.factor);
+        taken = taken.max(factors.fold(pods_min, u32::max) as usize);
+    }
+    let spares = endangered.max(1).next_multiple_of(step);
+    let pods = candidates.iter().filter(is_usable).take(taken + spares);
+    pods.last().map_or(0, |spare| spare.pod.ordinal() + 1)
 }
 
 fn describe_step(observed: &ObservedPool, leaving: &Candidate) -> String {

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::controller::PoolController;
 use super::observe::ObservedPool;
 use super::plan::Plan;
-use crate::resources::pod_disruption_budget;
+use crate::resources::{Evictions, pod_disruption_budget};
 use crate::rollouts::{
     Rollout, Step, is_observed, next_step, restart, rollout_pods, tolerates_eviction,
 };
@@ -62,6 +62,7 @@ impl PoolController {
         let mut pods = rollout_pods(set, &observed.pods, &health, is_lost);
         for pod in &mut pods {
             pod.is_spare = plan.stuck_pods.contains(&pod.name);
+            pod.is_endangered = plan.replacement.endangered.contains(&pod.name);
         }
         let is_current = health.observed_since > unchanged_since;
         if !is_current {
@@ -80,9 +81,9 @@ impl PoolController {
             return Ok(None);
         };
         if let Step::Restart(pod) = &step {
-            let api = self.context.api();
+            let context = &self.context;
             let is_deleted =
-                restart(&api, &self.replicas, &pool, &observed.pods, pod, &health).await?;
+                restart(context, &self.replicas, &pool, &observed.pods, pod, &health).await?;
             if !is_deleted {
                 step = Step::Wait("the pods are changing".to_owned());
             }
@@ -102,7 +103,14 @@ impl PoolController {
         let only = (1..plan.pods as usize)
             .contains(&needed.len())
             .then_some(needed.as_slice());
-        let budget = pod_disruption_budget(&observed.pool, tolerates_eviction, only);
+        let evictions = if !plan.replacement.endangered.is_empty() {
+            Evictions::Forbidden
+        } else if tolerates_eviction {
+            Evictions::OneAtATime
+        } else {
+            Evictions::OnlyUnready
+        };
+        let budget = pod_disruption_budget(&observed.pool, evictions, only);
         self.apply(&budget, None).await?;
         Ok(())
     }

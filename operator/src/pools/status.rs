@@ -275,6 +275,22 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
     }
 }
 
+/// Puts the deleted claims of the `endangered` pods before any other problem in the condition `Degraded`.
+fn with_deleted_claims(other: ConditionUpdate, endangered: &[PodName]) -> ConditionUpdate {
+    if endangered.is_empty() {
+        return other;
+    }
+    let claims = list(endangered.iter().map(|pod| format!("data-{pod}")));
+    let mut text = format!(
+        "claims with records are being deleted: {claims}. Deleting their pods destroys these volumes, so restarts and \
+         evictions wait until the replicas have moved to other pods"
+    );
+    if other.status == ConditionStatus::True {
+        text = format!("{text}; {}", other.message);
+    }
+    ConditionUpdate::holds(other.kind, Reason::ClaimDeleted, text)
+}
+
 fn not_degraded() -> ConditionUpdate {
     let text = "no pod is lost, and no volume has failed to expand; volumes never shrink";
     ConditionUpdate::does_not_hold(ConditionType::Degraded, Reason::NotDetected, text)
@@ -573,6 +589,7 @@ pub(super) fn status(
     };
     let size = &observed.pool.spec.pods.storage.size;
     let of_pods = degraded(size, volumes, &plan.moves);
+    let of_pods = with_deleted_claims(of_pods, &plan.replacement.endangered);
     let of_shards = faults
         .degraded
         .filter(|_| of_pods.status != ConditionStatus::True);

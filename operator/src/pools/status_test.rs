@@ -355,3 +355,24 @@ fn a_fault_that_only_the_summary_still_names_is_not_kept() {
     record(&mut stored.conditions, stale, None, now());
     assert_eq!(shard_faults(&observed, None).not_ready, None);
 }
+
+#[test]
+fn a_pool_names_its_deleted_claims_and_a_healthy_shard_does_not_hide_them() {
+    let observed = pool_in(&["a", "b", "c"]);
+    let history = PoolHistory::default();
+    let mut plan = plan(
+        &empty_pool("p"),
+        &Candidates::default(),
+        Vec::new(),
+        history,
+    );
+    plan.replacement.endangered = vec![pod(1)];
+    let healthy = Observer::new().rounds(3);
+    let status = status(&observed, &plan, &Outcome::Paused, Some(&healthy), now());
+    let shards = [healthy.shards[&SHARD].with_factor(3)];
+    let conditions = with_health(&status, &shards, &healthy, now());
+    let degraded = find(&conditions, ConditionType::Degraded).expect("a condition");
+    assert_eq!(degraded.status, ConditionStatus::True);
+    assert_eq!(degraded.reason, Reason::ClaimDeleted);
+    assert!(degraded.message.contains(&format!("data-{}", pod(1))));
+}

@@ -15,13 +15,16 @@ use anabranch_crds::{ShardPool, labels};
 use kube::ResourceExt as _;
 pub use network_policy::network_policy;
 pub use pod::{customize, object_labels, resources_or};
-pub use pod_disruption_budget::pod_disruption_budget;
+pub use pod_disruption_budget::{Evictions, pod_disruption_budget};
 use serde_json::{Value, json};
 pub use service::service;
 pub use settings::{
     Cloud, MountedTls, PodBucketSettings, PodDefaults, SecretEntry, ShardPodSettings,
 };
 pub use stateful_set::stateful_set;
+
+/// Selects the pods and the other objects of all pools.
+pub const ALL_POOLS: &str = "app.kubernetes.io/name=anabranch,app.kubernetes.io/component=shard";
 
 /// Labels that select a pool's pods.
 pub fn selector(pool: &str) -> Value {
@@ -41,10 +44,7 @@ pub fn pod_labels(pool: &str) -> Value {
 
 /// The selector as text, for the `scale` subresource.
 pub fn selector_text(pool: &str) -> String {
-    let pool_label = labels::POOL;
-    format!(
-        "app.kubernetes.io/name=anabranch,app.kubernetes.io/component=shard,{pool_label}={pool}"
-    )
+    format!("{ALL_POOLS},{}={pool}", labels::POOL)
 }
 
 /// Name, labels and owner. Kubernetes deletes the objects with their pool.

@@ -47,7 +47,8 @@ fn every_object_is_named_after_the_pool_and_owned_by_it() {
     let pool = pool();
     let service: Service = serde_json::from_value(service(&pool, 4569)).expect("a Service");
     let budget: PodDisruptionBudget =
-        serde_json::from_value(pod_disruption_budget(&pool, true, None)).expect("a budget");
+        serde_json::from_value(pod_disruption_budget(&pool, Evictions::OneAtATime, None))
+            .expect("a budget");
     let policy: NetworkPolicy =
         serde_json::from_value(network_policy(&pool, &pods())).expect("a policy");
     for metadata in [
@@ -66,12 +67,22 @@ fn every_object_is_named_after_the_pool_and_owned_by_it() {
 }
 
 #[test]
+fn neither_an_unready_pod_nor_a_disabled_budget_lets_an_eviction_destroy_a_volume() {
+    let mut pool = pool();
+    pool.spec.disruption_budget = Some(anabranch_crds::shard_pool::DisruptionBudget::Disabled);
+    let spec = |evictions| pod_disruption_budget(&pool, evictions, None)["spec"].take();
+    assert_eq!(spec(Evictions::OnlyUnready)["maxUnavailable"], "100%");
+    let forbidden = spec(Evictions::Forbidden);
+    assert_eq!(forbidden["maxUnavailable"], 0);
+    assert_eq!(forbidden["unhealthyPodEvictionPolicy"], "IfHealthyBudget");
+}
+
+#[test]
 fn no_pod_is_evicted_while_a_shard_misses_a_replica() {
-    for (tolerates_eviction, allowed) in [(true, 1), (false, 0)] {
-        let budget = pod_disruption_budget(&pool(), tolerates_eviction, None);
+    for (evictions, allowed) in [(Evictions::OneAtATime, 1), (Evictions::OnlyUnready, 0)] {
+        let budget = pod_disruption_budget(&pool(), evictions, None);
         assert_eq!(budget["spec"]["maxUnavailable"], allowed);
-        let of_some =
-            pod_disruption_budget(&pool(), tolerates_eviction, Some(&["p-0", "p-1", "p-3"]));
+        let of_some = pod_disruption_budget(&pool(), evictions, Some(&["p-0", "p-1", "p-3"]));
         assert_eq!(of_some["spec"]["minAvailable"], 3 - allowed);
         assert!(of_some["spec"]["maxUnavailable"].is_null());
     }

@@ -6,7 +6,7 @@ use anabranch_domain::PodName;
 use anabranch_shard_api::{RemoteReplicas, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use serde_json::json;
@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use tracing::{debug, info};
 
 use super::tracker::Processes;
+use crate::context::Context;
 use crate::health::{HealthReport, LeaderTransfer};
 use crate::resources::selector_text;
 
@@ -22,9 +23,9 @@ const CONCURRENT_TRANSFERS: usize = 16;
 const TRANSFERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Deletes the pod `name`, unless the pods of `pool` have changed since they were `seen`: a drain may have taken one.
-/// Returns whether it was deleted.
+/// The pod also stays if its claim has been deleted by now. Returns whether it was deleted.
 pub(crate) async fn restart(
-    api: &kube::Api<Pod>,
+    context: &Context,
     remote: &RemoteReplicas,
     pool: &str,
     seen: &[Pod],
@@ -42,12 +43,19 @@ debug!(stream = %observed.stream, shard = %observed.shard.id, %failure, "leaders
     let all_ended = transfers.buffer_unordered(CONCURRENT_TRANSFERS).count();
     let _ = timeout(TRANSFERS_TIMEOUT, all_ended).await;
 
+    let api = context.api::<Pod>();
     let of_pool = ListParams::default().labels(&selector_text(pool));
     let current = api.list(&of_pool).await?.items;
     let pod = current.iter().find(|pod| pod.name_any() == name.as_str());
     let Some(pod) = pod.filter(|_| Processes::of(&current) == Processes::of(seen)) else {
         return Ok(false);
     };
+
+    let claims = context.api::<PersistentVolumeClaim>();
+    let claim = claims.get_opt(&format!("data-{name}")).await?;
+    if claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
+        return Ok(false);
+    }
 
     let params = DeleteParams {
         preconditions: Some(Preconditions {

@@ -6,7 +6,7 @@
 //!
 //! **Invariants.** A pod that may be serving is deleted only if each of its replicated shards keeps a caught-up majority. Until a
 //! pod with the new template is ready, the template is tried on only one pod. If that pod answers the operator, pods that cannot
-//! start get the template too.
+//! start get the template too. A pod whose claim is being deleted is left to the replacement of volumes.
 
 mod apply;
 mod observe;

@@ -65,6 +65,7 @@ pub(crate) fn rollout_pods(
             is_unsupported: health.unsupported.contains(&name),
             is_lost: is_lost(&name),
             is_spare: false,
+            is_endangered: false,
             has_node: pod.is_some_and(|pod| {
                 pod.spec
                     .as_ref()

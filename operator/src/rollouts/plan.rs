@@ -36,6 +36,8 @@ pub(crate) struct RolloutPod {
     pub(crate) is_lost: bool,
     /// The pod has no data, and has not started in time.
     pub(crate) is_spare: bool,
+    /// The pod has logs on the volume of a deleted claim, which a restart would destroy.
+    pub(crate) is_endangered: bool,
     pub(crate) has_node: bool,
     /// The shards that have no caught-up majority without the pod.
     pub(crate) blockers: Vec<String>,
@@ -119,7 +121,8 @@ pub(crate) fn next_step(
         .filter(|pod| !pod.is_due() && !pod.is_healthy() && !is_skipped(pod))
         .min_by_key(|pod| !matches!(pod.state, PodState::Stuck(_)));
 
-    let mut due: Vec<_> = pods.iter().filter(|pod| pod.is_due()).collect();
+    let (endangered, mut due): (Vec<_>, Vec<_>) =
+        (pods.iter().filter(|pod| pod.is_due())).partition(|pod| pod.is_endangered);
     due.sort_by_key(|pod| (pod.is_healthy(), Reverse(pod.name.ordinal())));
     // A pod that is down for a moment must not get a template that may be bad, because it would not come back. A pod
     // that cannot start does get a template that runs, because a pod with that template may need it to become ready.
@@ -136,7 +139,12 @@ pub(crate) fn next_step(
         return awaited.wait();
     }
     let Some(first) = due.first() else {
-        return Step::Complete;
+        return endangered.first().map_or(Step::Complete, |pod| {
+            let pod = &pod.name;
+            Step::Wait(format!(
+                "the claim data-{pod} is being deleted, so pod {pod} restarts when its replicas have moved"
+            ))
+        });
     };
     if !is_health_current {
         return Step::Wait("the replicas are being checked".to_owned());

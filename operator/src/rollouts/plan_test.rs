@@ -21,6 +21,7 @@ fn pods(descriptions: &[&str]) -> Vec<RolloutPod> {
             is_unsupported: has("unsupported"),
             is_lost: has("lost"),
             is_spare: has("spare"),
+            is_endangered: has("endangered"),
             has_node: !has("unscheduled") && !has("missing"),
             state: state.map_or(PodState::Ready, |(_, state)| state),
             blockers: blocker.into_iter().collect(),
@@ -160,4 +161,14 @@ fn a_ready_pod_that_does_not_work_is_awaited_or_restarted_first() {
     assert_eq!(step(&["old", "old", "hanging"]), waiting);
     assert_eq!(step(&["new", "new", "hanging"]), waiting);
     assert_eq!(restarted(&["old hanging", "old", "old"]), Some(0));
+}
+
+#[test]
+fn a_pod_with_logs_on_a_deleted_claim_is_never_restarted() {
+    assert_eq!(restarted(&["old", "old endangered"]), Some(0));
+    assert_eq!(restarted(&["new", "old stuck endangered"]), None);
+    let Step::Wait(text) = step(&["new", "old endangered"]) else {
+        panic!("the last pod has the old template");
+    };
+    assert!(text.contains("data-p-1"), "{text}");
 }

@@ -4,6 +4,8 @@
 //! **Invariant:** a pod leaves a shard's list only if all remaining ones vote, or if a pod of the list is gone and a
 //! majority of the voters answers.
 
+use std::cmp::Reverse;
+
 use super::balance::{balance_leaders, balance_replicas};
 use super::change::{MoveCause, PlannedMoves};
 use super::pool::{PlacedShard, PodHealth, PodRole, Pool, ShardStage};
@@ -177,7 +179,10 @@ impl Planner<'_> {
 
         displaced.sort_by_key(|&index| {
             let is_leaving = !self.pool.stays(index);
-            (is_exposed(index), is_leaving, loads.replicas(index))
+            // All shards leave the same pod first, so that one spare pod is enough to replace several volumes.
+            let is_replaced = self.pool.candidates[index].role == PodRole::Leaving;
+            let turn = is_replaced.then_some(Reverse(index));
+            (is_exposed(index), is_leaving, turn, loads.replicas(index))
         });
         let step = displaced.into_iter().rev().find_map(|from| {
             let to = self.target(movable, from)?;

@@ -125,7 +125,7 @@ fn the_failed_puts_of_another_gateway_are_an_error() {
 fn other_gateways_are_named_if_they_are_not_ready_or_have_an_old_view() {
     let view = GatewayView {
         unready: vec!["h".to_owned()],
-        stale_for: None,
+        ..GatewayView::default()
     };
     let problems = pods(&with_gateway(|it| it.is_stale = true), &view).problems;
     assert_eq!(problems.len(), 2);
@@ -134,10 +134,25 @@ fn other_gateways_are_named_if_they_are_not_ready_or_have_an_old_view() {
 }
 
 #[test]
+fn a_zone_with_fewer_than_half_the_gateways_of_another_is_named() {
+    let problems = |counts: [usize; 3]| {
+        let zones = ["a", "b", "c"].map(str::to_owned);
+        let view = GatewayView {
+            by_zone: zones.into_iter().zip(counts).collect(),
+            ..GatewayView::default()
+        };
+        pods(&cluster(|_| {}), &view).problems
+    };
+    assert!(problems([1, 2, 2]).is_empty());
+    let text = &problems([2, 1, 3])[0].text;
+    assert!(text.ends_with("zone b has 1, and zone c has 3."), "{text}");
+}
+
+#[test]
 fn a_gateway_with_an_old_view_blames_a_pod_only_if_its_peers_do() {
     let stale = GatewayView {
         stale_for: Some(Duration::from_secs(40)),
-        unready: Vec::new(),
+        ..GatewayView::default()
     };
     let moved = cluster(|pods| pods.truncate(2));
     let list = pods(&moved, &stale);

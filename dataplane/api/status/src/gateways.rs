@@ -18,6 +18,8 @@ const OLD_VIEW: &str = "has an old view of the streams, the pods and the access 
 const OLD_VIEW_ADVICE: &str = "It may miss new shards and restarted pods, and accept revoked keys. Check the Kubernetes API and \
     the network to it. The log of the gateway has the error.";
 const UNREADY_ADVICE: &str = "Unless it is starting, it may reach too few shard pods. Read its log, and check the network of its node.";
+const ZONES_ADVICE: &str = "Gateways do not return to a zone by themselves. When its nodes have room, restart their Deployment: \
+    `kubectl rollout restart deployment -l app.kubernetes.io/component=gateway,app.kubernetes.io/part-of=anabranch`.";
 const FAILED_PUTS_ADVICE: &str =
     "The log of that gateway has the pod and the error, in the lines `put failed`.";
 
@@ -27,6 +29,7 @@ pub struct GatewayView {
     /// For how long it has missed changes.
     pub(crate) stale_for: Option<Duration>,
     pub(crate) unready: Vec<String>,
+    pub(crate) by_zone: BTreeMap<String, usize>,
 }
 
 impl GatewayView {
@@ -34,6 +37,7 @@ impl GatewayView {
         Self {
             stale_for: status.stale_for().filter(|age| *age >= STALE_AFTER),
             unready: status.unready_gateways(),
+            by_zone: status.gateways_by_zone(),
         }
     }
 
@@ -71,7 +75,17 @@ impl GatewayView {
             let text = format!("Gateway {} {OLD_VIEW}.", report.name);
             problems.push(warning(text, OLD_VIEW_ADVICE));
         }
+        problems.extend(self.uneven_zones().map(|text| warning(text, ZONES_ADVICE)));
         problems
+    }
+
+    /// Names a zone that has fewer than half as many gateways as another. A rollout causes smaller differences.
+    fn uneven_zones(&self) -> Option<String> {
+        let (small, fewest) = self.by_zone.iter().min_by_key(|(_, count)| **count)?;
+        let (large, most) = self.by_zone.iter().max_by_key(|(_, count)| **count)?;
+        (*most > 2 * fewest).then(|| {
+            format!("The gateways are spread unevenly: zone {small} has {fewest}, and zone {large} has {most}.")
+        })
     }
 }
 

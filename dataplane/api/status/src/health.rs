@@ -33,6 +33,8 @@ pub(crate) struct Facts<'a> {
     /// Why the manifest of the stream is not applied.
     pub(crate) rejection: Option<&'a str>,
     pub(crate) recovery: Option<&'a RecoveryNeeded>,
+    /// The operator's message about deleted claims whose volumes have records.
+    pub(crate) deleted_claims: Option<&'a str>,
     pub(crate) retention_hours: u32,
     pub(crate) rates: Rates,
     pub(crate) shards: &'a [ShardStatus],
@@ -47,6 +49,7 @@ pub(crate) struct Facts<'a> {
 pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let rejected = facts.rejection.map(|text| rejected(facts.status, text));
     let mut problems = Vec::from_iter(facts.recovery.map(recovery_needed));
+    problems.extend(facts.deleted_claims.map(deleted_claims));
     problems.extend(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
     problems.extend(sites::problems(facts.consumers, facts.pipes));
@@ -234,6 +237,18 @@ fn recovery_needed(needed: &RecoveryNeeded) -> Problem {
         },
         text: sentence(&needed.message),
         advice: "`kubectl describe datastream` shows this as the condition RecoveryNeeded."
+            .to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    }
+}
+
+fn deleted_claims(message: &str) -> Problem {
+    Problem {
+        level: Level::Warning,
+        text: sentence(message),
+        advice: "Do not delete these pods, unless you want to give up their volumes. `kubectl describe shardpool` shows what \
+            the moves wait for."
             .to_owned(),
         screen: Screen::Stream,
         name: None,
@@ -524,6 +539,7 @@ mod tests {
             status: StreamStatus::Active,
             rejection: None,
             recovery: None,
+            deleted_claims: None,
             retention_hours: 24,
             rates: Rates {
                 incoming_records: 900.0,
@@ -551,6 +567,17 @@ mod tests {
             batch_window_seconds: 0,
             role: None,
         }
+    }
+
+    #[test]
+    fn a_stream_is_not_healthy_while_a_claim_of_its_pool_is_being_deleted() {
+        let facts = Facts {
+            deleted_claims: Some("claims are being deleted: data-p-0"),
+            ..facts(&[], 0.0)
+        };
+        let health = health(&facts, &problems(&facts));
+        assert_eq!(health.level, Level::Warning);
+        assert!(health.text.contains("data-p-0"));
     }
 
     #[test]

@@ -217,7 +217,9 @@ pub(crate) async fn status(
     };
     let rejection = sources.status.rejection(stream);
     let recovery = sources.status.recovery_needed(stream);
+    let deleted_claims = sources.status.deleted_claims(stream);
     let facts = Facts {
+        deleted_claims: deleted_claims.as_deref(),
         recovery: recovery.as_ref(),
         rejection: rejection.as_deref(),
         hot_key_share,

@@ -7,6 +7,7 @@ mod operator_lease;
 mod origin;
 mod scaling;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use anabranch_domain::StreamName;
 use anabranch_domain::catalog::{Account, Change, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
 use anabranch_process::Clock;
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
@@ -42,6 +43,7 @@ pub struct KubernetesCatalog {
     pub(crate) shared: Arc<Shared>,
     operator_lease: OperatorLease,
     gateways: GatewayReadiness,
+    gateways_by_zone: ArcSwap<BTreeMap<String, usize>>,
     lookups: Lookups,
     backup: ArcSwapOption<BackupReport>,
 }
@@ -60,6 +62,7 @@ impl KubernetesCatalog {
             shared: Arc::new(Shared::new(client, config, clock, snapshot)),
             operator_lease: OperatorLease::new(),
             gateways: GatewayReadiness::default(),
+            gateways_by_zone: ArcSwap::default(),
             lookups: Lookups::default(),
             backup: ArcSwapOption::empty(),
         }
@@ -76,10 +79,12 @@ impl KubernetesCatalog {
         Box::pin(self.operator_lease.follow(client, namespace))
     }
 
-    /// Remembers for the status since when each gateway is not ready.
+    /// Remembers for the status since when each gateway is not ready, and where the others are.
     pub fn report_readiness(&self, pods: &ReadyPods) {
         let now = std::time::Instant::now();
         self.gateways.note(pods.unready_gateways.iter(), now);
+        self.gateways_by_zone
+            .store(Arc::new(pods.gateways_by_zone()));
     }
 
     /// Waits until the catalog is synced. Returns whether it is, at the latest after `time_limit`.
@@ -156,6 +161,17 @@ impl StatusSource for KubernetesCatalog {
 
     fn unready_gateways(&self) -> Vec<String> {
         self.gateways.unready(std::time::Instant::now())
+    }
+
+    fn gateways_by_zone(&self) -> BTreeMap<String, usize> {
+        BTreeMap::clone(&self.gateways_by_zone.load())
+    }
+
+    fn deleted_claims(&self, stream: &Stream) -> Option<String> {
+        let view = self.shared.view();
+        let status = view.object_of(&stream.name)?.status.as_ref()?;
+        let degraded = find(&status.conditions, ConditionType::Degraded)?;
+        (degraded.reason == Reason::ClaimDeleted).then(|| degraded.message.clone())
     }
 
     fn limits_of(&self, stream: &Stream, defaults: ShardLimits) -> ShardLimits {

@@ -29,6 +29,18 @@ pub struct ReadyPods {
     pub served_zones: BTreeSet<String>,
 }
 
+impl ReadyPods {
+    /// The number of ready gateways in each of the `served_zones`.
+    pub(crate) fn gateways_by_zone(&self) -> BTreeMap<String, usize> {
+        let mut counts = BTreeMap::new();
+        let zones = self.gateways.keys().filter_map(|name| self.zones.get(name));
+        for zone in zones.filter(|zone| self.served_zones.contains(*zone)) {
+            *counts.entry(zone.clone()).or_default() += 1;
+        }
+        counts
+    }
+}
+
 /// Calls `emit` with all ready pods after each change.
 pub fn follow_ready_pods<'a>(
     client: kube::Client,
@@ -139,5 +151,13 @@ mod tests {
         assert!(service.served_zones.iter().eq(["zone of a-0"]));
         assert!(service.shard_pods.is_empty());
         assert_eq!(ready_of("loki", "gateway"), ReadyPods::default());
+    }
+
+    #[test]
+    fn gateways_are_counted_only_in_zones_that_keep_their_clients() {
+        let mut service = ready_of("anabranch", "gateway");
+        assert!(service.gateways_by_zone().is_empty());
+        service.served_zones.insert("east".to_owned());
+        assert_eq!(service.gateways_by_zone(), [("east".to_owned(), 1)].into());
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A status is observed state. It is no part of a snapshot, and no change of the [`Catalog`](crate::Catalog) depends on it.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,6 +32,16 @@ pub trait StatusSource: Send + Sync + 'static {
     /// The pods of the gateways that have not been ready for some seconds, so that their Service sends them no requests.
     fn unready_gateways(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The number of ready gateways in each zone that has one. Empty unless the Service keeps clients in their zone.
+    fn gateways_by_zone(&self) -> BTreeMap<String, usize> {
+        BTreeMap::new()
+    }
+
+    /// What the operator reports about deleted claims in the pool of `stream`, while their volumes have records.
+    fn deleted_claims(&self, _stream: &Stream) -> Option<String> {
+        None
     }
 
     /// The limits of each shard of `stream`. `defaults` apply where its manifest sets none.

@@ -1,7 +1,8 @@
-//! Keeps the finalizers of `DataStream`s only for as long as an operator exists that will remove them.
+//! Keeps the finalizers of `DataStream`s and the disruption budgets of pools only for as long as an operator exists.
 //!
 //! Deleting the namespace or the Helm release deletes the operator. A finalizer that stayed would keep its object, and
-//! the namespace, forever. **Invariant:** an ordinary restart of the operator removes no finalizer.
+//! the namespace, forever. A budget would block drains whenever a pod is down, or for good if it allowed no eviction at the end.
+//! **Invariant:** an ordinary restart of the operator removes neither.
 
 use std::time::Duration;
 
@@ -9,13 +10,15 @@ use anabranch_crds::{DataStream, labels};
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::ResourceExt as _;
-use kube::api::{ListParams, ObjectMeta, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::installations::CONFIG_MAP_NAME;
+use crate::resources::ALL_POOLS;
 
 /// Kubernetes waits five seconds before it deletes the objects of a namespace, and with them the operator's permissions.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -26,7 +29,7 @@ const CONCURRENT_REQUESTS: usize = 32;
 /// Selects the Deployments of operators.
 const OPERATORS: &str = "app.kubernetes.io/component=operator,app.kubernetes.io/part-of=anabranch";
 
-/// Detects that an installation is being removed, and releases its streams.
+/// Detects that an installation is being removed, and releases its streams and pods.
 pub(crate) struct Removal<'a> {
     pub(crate) client: &'a kube::Client,
     /// Namespace of the streams.
@@ -46,7 +49,7 @@ impl Removal<'_> {
         }
     }
 
-    /// Removes the finalizers if no operator will follow. The controllers must have stopped: they add them again.
+    /// Removes the finalizers and the budgets if no operator will follow. The controllers must have stopped: they add them again.
     pub(crate) async fn release_if_removed(&self) {
         let namespace = self.namespace;
         let releasing = async {
@@ -54,19 +57,23 @@ impl Removal<'_> {
                 return;
             }
             loop {
-                match self.release().await {
+                let (streams, budgets) = tokio::join!(self.release(), self.delete_budgets());
+                match budgets.and(streams) {
                     Ok(0) => break,
                     Ok(_) => {}
                     Err(failure) => {
-                        warn!(namespace, %failure, "finalizers not removed, retrying");
+                        warn!(namespace, %failure, "finalizers or budgets not removed, retrying");
                         sleep(RETRY_DELAY).await;
                     }
                 }
             }
-            info!(namespace, "removed the finalizers of all streams");
+            info!(
+                namespace,
+                "removed the finalizers of all streams and the budgets of all pools"
+            );
         };
         if timeout(RELEASE_TIMEOUT, releasing).await.is_err() {
-            warn!(namespace, "streams may still have finalizers");
+            warn!(namespace, "finalizers or disruption budgets may remain");
         }
     }
 
@@ -93,6 +100,14 @@ impl Removal<'_> {
         let namespaces = kube::Api::<Namespace>::all(self.client.clone());
         let found = namespaces.get_metadata(namespace).await;
         found.is_ok_and(|namespace| is_deleted(&namespace.metadata))
+    }
+
+    async fn delete_budgets(&self) -> Result<(), kube::Error> {
+        let api = kube::Api::<PodDisruptionBudget>::namespaced(self.client.clone(), self.namespace);
+        let of_pools = ListParams::default().labels(ALL_POOLS);
+        api.delete_collection(&DeleteParams::default(), &of_pools)
+            .await?;
+        Ok(())
     }
 
     /// Removes the finalizer from all streams. Returns how many streams still had it.

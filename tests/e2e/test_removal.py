@@ -103,6 +103,7 @@ def uninstall(installation: Installation) -> None:
     done = installation.run_helm("uninstall")
     assert done.returncode == 0, done.stderr
     installation.until("the finalizers are removed", lambda: finalizers(installation) == [], 30)
+    installation.until("no budget can block a drain", lambda: not installation.get("poddisruptionbudgets")["items"], 30)
 
 
 def test_a_release_is_uninstalled_and_installed_again(installation: Installation) -> None:
@@ -114,6 +115,7 @@ def test_a_release_is_uninstalled_and_installed_again(installation: Installation
     other.until_rolled_out("shared")
     other = release(installation.cluster, "reinstalled")
     other.until("the finalizers are back", lambda: finalizers(other) == [FINALIZER] * 2)
+    other.until("the budget is back", lambda: other.get("pdb", "--selector", "anabranch.dev/pool=shared")["items"])
     assert other.records("kept") == before
     uninstall(other)
     installation.cluster.kubectl("delete", "namespace", "reinstalled", "--timeout=90s")

@@ -1,5 +1,5 @@
-{{- /* The operator removes the finalizers of the streams when its namespace or its release is deleted. By then Helm has deleted the
-       operator's other permissions, so these are kept. */ -}}
+{{- /* The operator removes the finalizers of the streams and the budgets of the pools when its namespace or its release is
+       deleted. By then Helm has deleted the operator's other permissions, so these are kept. */ -}}
 {{- $name := printf "%s-operator-removal" (include "anabranch.fullname" .) -}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -11,6 +11,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
     verbs: [list, patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [deletecollection]
   # Whether the namespace, the release or the operator is being deleted.
   - apiGroups: [""]
     resources: [namespaces]

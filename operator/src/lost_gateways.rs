@@ -13,10 +13,14 @@ use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::Pod;
+use kube::Resource as _;
 use kube::api::{Api, DeleteParams};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
+
+use crate::events::{EventMessage, EventRecorder};
 
 /// The chart gives every gateway this admin port.
 const GATEWAY_PORT: u16 = 9567;
@@ -26,8 +30,10 @@ const HANDSHAKES: u32 = 12;
 const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(100);
 const DELETE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Never returns.
-pub(crate) async fn delete_lost_gateways(client: kube::Client, namespace: String) {
+/// Never returns. `own_pod` is the source of the events.
+pub(crate) async fn delete_lost_gateways(client: kube::Client, namespace: String, own_pod: String) {
+    let (events, send_events) =
+        EventRecorder::new(client.clone(), &own_pod, CancellationToken::new());
     let pods: Api<Pod> = Api::namespaced(client.clone(), &namespace);
     let latest = Mutex::new(ReadyPods::default());
     let note_ready = |ready| *latest.lock() = ready;
@@ -43,10 +49,18 @@ pub(crate) async fn delete_lost_gateways(client: kube::Client, namespace: String
             }
             let steady = steady_gateways(&ready, &answering).await;
             let lost = lost_gateways(&ready, silent, &steady);
-            join_all(lost.iter().map(|name| delete(&pods, &namespace, name))).await;
+            join_all(
+                lost.iter()
+                    .map(|name| delete(&pods, &events, &namespace, name)),
+            )
+            .await;
         }
     };
-    tokio::join!(follow_ready_pods(client, &namespace, &note_ready), checks);
+    tokio::join!(
+        follow_ready_pods(client, &namespace, &note_ready),
+        checks,
+        send_events
+    );
 }
 
 async fn answering_gateways(ready: &ReadyPods) -> BTreeSet<String> {
@@ -95,9 +109,18 @@ fn lost_gateways(ready: &ReadyPods, mut silent: Vec<String>, steady: &[String]) 
 }
 
 /// The next check repeats a deletion that has failed.
-async fn delete(pods: &Api<Pod>, namespace: &str, pod: &str) {
+async fn delete(pods: &Api<Pod>, events: &EventRecorder, namespace: &str, pod: &str) {
     match timeout(DELETE_TIMEOUT, pods.delete(pod, &DeleteParams::default())).await {
-        Ok(Ok(_)) => warn!(namespace, pod, "deleted a gateway whose node is silent"),
+        Ok(Ok(answer)) => {
+            warn!(namespace, pod, "deleted a gateway whose node is silent");
+            if let Some(deleted) = answer.left() {
+                let text = format!(
+                    "deleted the gateway {pod}, because its node does not answer the operator"
+                );
+                let message = EventMessage::warning("GatewayLost", "Delete", text);
+                events.emit(&deleted.object_ref(&()), message);
+            }
+        }
         Ok(Err(failure)) => {
             let failure = with_causes(&failure);
             warn!(namespace, pod, %failure, "cannot delete a silent gateway");

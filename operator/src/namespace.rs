@@ -251,7 +251,9 @@ impl Namespace {
         let tasks = Tasks::new(shutdown);
         // The process has checked the gateways of its own namespace since its start.
         if self.name != self.process.options.namespace {
-            let checks = delete_lost_gateways(self.process.client.clone(), self.name.clone());
+            let client = self.process.client.clone();
+            let own_pod = self.process.options.pod_name.clone();
+            let checks = delete_lost_gateways(client, self.name.clone(), own_pod);
             tasks.spawn("gateway checks", checks);
         }
         let removal = Removal {

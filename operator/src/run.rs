@@ -69,7 +69,11 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     let admin = serve_admin(&options, registry, &tasks).await?;
     let leases = LeaseThread::start(client()).await?;
     let client = client().await?;
-    let gateway_checks = delete_lost_gateways(client.clone(), options.namespace.clone());
+    let gateway_checks = delete_lost_gateways(
+        client.clone(),
+        options.namespace.clone(),
+        options.pod_name.clone(),
+    );
     tasks.spawn("gateway checks", gateway_checks);
 
     let own_leases = leases.adding(&options.settings.pod_defaults.common_metadata());

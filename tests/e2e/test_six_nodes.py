@@ -294,7 +294,7 @@ class Story:
     @contextlib.contextmanager
     def _off(self, node: Node, unnoticed_seconds: float) -> Iterator[None]:
         """The block begins when the node has been off for this long, and Kubernetes still takes it for ready."""
-        gateways = gateways_on(self._installation, node)
+        gateways = lost = gateways_on(self._installation, node)
         say(f"the pods before the loss:\n{layout(self._installation)}")
         try:
             with self._log.outage(self._cluster.state, node.name):
@@ -309,6 +309,9 @@ class Story:
                     time.sleep(POLL_SECONDS if gateways else 1)
                 if gateways:
                     self.findings.append(f"{sorted(gateways)} stayed in the Service for {unnoticed_seconds} s without power")
+                events = self._installation.get("events", "--field-selector=reason=GatewayLost")["items"]
+                if unreported := lost - {event["involvedObject"]["name"] for event in events}:
+                    self.findings.append(f"no event reports the deletion of {sorted(unreported)}")
                 if node_status(self._cluster.kubectl, node.name) != "True":
                     self.findings.append(f"the test cluster has noticed the loss of {node.name} too early")
                 yield

@@ -175,10 +175,7 @@ fn is_confirmed(plans: &[FailoverPlan]) -> io::Result<bool> {
         return Ok(true);
     }
     warn(&report::problems(plans));
-    print_message("continue these consumers here? [y/N]");
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
+    crate::confirmation::ask("continue these consumers here?")
 }
 
 struct Failover<'a> {

@@ -11,6 +11,7 @@ pub mod bench;
 mod blocking;
 pub mod channels;
 pub mod completions;
+mod confirmation;
 pub mod consumers;
 mod documents;
 pub mod failover;

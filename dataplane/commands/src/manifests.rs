@@ -3,6 +3,7 @@
 //! The server takes all manifests of a command in one call, and checks them all before it changes anything. A cluster's gateway
 //! takes only streams, queues and consumers, so `kubectl anabranch` then passes the other documents to kubectl.
 
+mod losses;
 mod owners;
 mod unified_diff;
 
@@ -26,6 +27,7 @@ use serde_json::Value;
 use self::owners::Owned;
 use self::unified_diff::unified_diff;
 use crate::admin::{ServerArgs, wait_until_removed};
+use crate::confirmation::Confirmation;
 use crate::documents::{FileArgs, applied_line, title};
 use crate::kubectl::{Kubectl, gateway_namespace};
 use crate::objects;
@@ -48,6 +50,8 @@ pub struct ApplyArgs {
     /// Check the manifests on the server, but change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
     #[command(flatten)]
     server: ServerArgs,
 }
@@ -82,7 +86,8 @@ pub struct DiffArgs {
 
 /// Delete the streams, queues and pipes that manifests name
 ///
-/// A stream loses its records, a queue its progress and its dead letters, and a pipe its position. Waits until the objects are gone.
+/// A stream loses its records, a queue its progress and its dead letters, and a pipe its position. Asks first on a terminal, and
+/// deletes nothing if a stream has `deletionPolicy: Retain`. Waits until the objects are gone.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
     #[command(flatten)]
@@ -93,6 +98,8 @@ pub struct DeleteArgs {
     /// Succeed also if an object does not exist
     #[arg(long)]
     ignore_not_found: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
     #[command(flatten)]
     server: ServerArgs,
 }
@@ -262,6 +269,9 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     };
     let note = if args.dry_run { " (dry run)" } else { "" };
     let kinesis = args.server.connect().await?;
+    if !args.dry_run {
+        losses::confirm_retentions(&kinesis, &input.manifests, &args.confirmation).await?;
+    }
     for object in send(&kinesis, &input).await? {
         let applied = Applied {
             kind: object.kind.to_string().to_lowercase(),
@@ -380,12 +390,25 @@ pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let documents = Documents::divide(&args.files.read()?, is_of_anabranch)?;
     documents.check_unowned()?;
     let mut outcome = Outcome::Done;
-    if !documents.for_server.is_empty() {
+    let confirm = |planned: &[DeletedObject]| {
+        losses::check_retained(&documents.for_server, planned)?;
+        if args.dry_run {
+            return Ok(());
+        }
+        losses::confirm_deletions(planned, &documents.for_kubectl, &args.confirmation)
+    };
+    if documents.for_server.is_empty() {
+        confirm(&[])?;
+    } else {
         let kinesis = args.server.connect().await?;
-        let input = DeleteManifestsInput {
+        let mut input = DeleteManifestsInput {
             objects: names_in_api(&kinesis, &documents.for_server).await?,
-            dry_run: args.dry_run,
+            dry_run: true,
         };
+        if args.confirmation.is_needed() || documents.for_server.iter().any(losses::is_retained) {
+            confirm(&call_delete(&kinesis, &input).await?)?;
+        }
+        input.dry_run = args.dry_run;
         let deleted = call_delete(&kinesis, &input).await?;
         for object in &deleted {
             let name = path(object.kind, &object.name);

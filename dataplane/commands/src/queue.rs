@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use self::api::{Queue, Settlement, list_queues};
 use crate::admin::status_of_streams;
+use crate::confirmation::Confirmation;
 use crate::objects;
 use crate::table::table;
 
@@ -84,6 +85,8 @@ enum QueueCommand {
     /// Delete a queue with its progress and its dead letters. The records stay in the stream
     Delete {
         #[command(flatten)]
+        confirmation: Confirmation,
+        #[command(flatten)]
         target: Target,
     },
     Receive(receive::ReceiveArgs),
@@ -137,7 +140,10 @@ pub async fn run(args: QueueArgs) -> Result<Outcome, Failure> {
         Some(QueueCommand::Get { queue, client }) => {
             objects::print(&client.connect()?, Kind::Queue, queue.as_deref()).await
         }
-        Some(QueueCommand::Delete { target }) => settings::delete(&target).await,
+        Some(QueueCommand::Delete {
+            confirmation,
+            target,
+        }) => settings::delete(&target, &confirmation).await,
         Some(QueueCommand::Receive(args)) => receive::run(&args).await,
         Some(QueueCommand::Ack {
             target,

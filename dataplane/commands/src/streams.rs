@@ -26,6 +26,7 @@ use tokio::time::timeout;
 
 use self::settings::{AutoscalingArgs, ON_DEMAND, PROVISIONED, parse_retention};
 use crate::admin::{status_of_pipes, status_of_streams};
+use crate::confirmation::{Confirmation, shorter_retention};
 use crate::table::table;
 use crate::{consumers, objects, reshard};
 
@@ -122,6 +123,8 @@ enum StreamsCommand {
         /// Delete the stream even if it has registered consumers
         #[arg(long)]
         with_consumers: bool,
+        #[command(flatten)]
+        confirmation: Confirmation,
         /// Do not wait for completion
         #[arg(long)]
         no_wait: bool,
@@ -197,6 +200,8 @@ struct UpdateArgs {
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
     wait: Duration,
     #[command(flatten)]
+    confirmation: Confirmation,
+    #[command(flatten)]
     common: CommonArgs,
 }
 
@@ -214,6 +219,7 @@ pub async fn run(args: StreamsArgs) -> Result<Outcome, Failure> {
         Some(StreamsCommand::Delete {
             name,
             with_consumers,
+            confirmation,
             no_wait,
             wait,
             common,
@@ -223,7 +229,8 @@ pub async fn run(args: StreamsArgs) -> Result<Outcome, Failure> {
                 enforce_consumer_deletion: with_consumers.then_some(true),
                 ..DeleteStreamInput::default()
             };
-            delete(&name, &input, (!no_wait).then_some(wait), &common).await?;
+            let wait = (!no_wait).then_some(wait);
+            delete(&name, &input, wait, &confirmation, &common).await?;
         }
     }
     Ok(Outcome::Done)
@@ -397,6 +404,12 @@ async fn update(args: &UpdateArgs) -> Result<(), Failure> {
     let name = &args.stream;
     let kinesis = args.common.client.connect()?;
     objects::check_unowned(&kinesis, Kind::DataStream, name).await?;
+    if let Some(hours) = args.retention
+        && hours < stream_summary(&kinesis, name).await?.retention_period_hours
+    {
+        let question = shorter_retention(name, hours.unsigned_abs().into());
+        args.confirmation.require(&question)?;
+    }
 
     // Kinesis takes a change only while the stream is ACTIVE.
     let active = || wait_until_active(&kinesis, name, args.wait);
@@ -462,6 +475,7 @@ async fn delete(
     name: &str,
     input: &DeleteStreamInput,
     wait: Option<Duration>,
+    confirmation: &Confirmation,
     common: &CommonArgs,
 ) -> Result<(), Failure> {
     let kinesis = common.client.connect()?;
@@ -476,9 +490,6 @@ async fn delete(
     let pipes = timeout(READERS_TIMEOUT, status_of_pipes(&kinesis)).await;
     let readers = timeout(READERS_TIMEOUT, consumers::list(&kinesis, Some(name))).await;
     let readers = readers.ok().and_then(Result::ok).unwrap_or_default();
-    kinesis
-        .call_without_output(Action::DeleteStream, input)
-        .await?;
     for pipe in pipes.ok().and_then(Result::ok).unwrap_or_default() {
         for part in pipe.parts_in_stream(name) {
             print_message(&format!(
@@ -496,6 +507,10 @@ async fn delete(
             ));
         }
     }
+    confirmation.require(&format!("delete {name} with all its records, for good?"))?;
+    kinesis
+        .call_without_output(Action::DeleteStream, input)
+        .await?;
     if let Some(wait) = wait {
         let started = Instant::now();
         loop {

@@ -78,7 +78,9 @@ pub(crate) fn create_stream(args: &RunArgs) -> Result<(), Failure> {
             .call_without_output(Action::CreateStream, &input)
             .await
         {
-            Err(error) if args.stream.is_some() && error.is(ErrorKind::ResourceInUseException) => {}
+            Err(error) if args.stream.is_some() && error.is(ErrorKind::ResourceInUseException) => {
+                args.has_found_stream.get_or_init(|| ());
+            }
             created => created?,
         }
         wait_until_active(&kinesis, &name, ACTIVE_TIMEOUT)
@@ -87,9 +89,9 @@ pub(crate) fn create_stream(args: &RunArgs) -> Result<(), Failure> {
     })
 }
 
-/// Deletes the stream of a run, unless `--keep` is set.
+/// Deletes the stream of a run, unless `--keep` is set or the run has not created it.
 pub(crate) fn delete_stream(args: &RunArgs) -> Result<(), Failure> {
-    if args.keep {
+    if args.keep || args.has_found_stream.get().is_some() {
         return Ok(());
     }
     let kinesis = args.client.connect()?;

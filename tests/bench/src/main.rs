@@ -93,7 +93,7 @@ struct RunArgs {
     #[arg(long, value_name = "SIZE", default_value = "1KiB", value_parser = parse_bytes)]
     record_size: u64,
 
-    /// Name of the stream [default: a new stream]
+    /// Name of the stream. One that exists gets the records of the run, and is not deleted [default: a new stream]
     #[arg(long, value_name = "NAME")]
     stream: Option<String>,
 
@@ -104,6 +104,10 @@ struct RunArgs {
     /// Do not delete the stream at the end
     #[arg(long)]
     keep: bool,
+
+    /// Set if the stream existed before the run.
+    #[arg(skip)]
+    has_found_stream: std::sync::OnceLock<()>,
 
     /// Number of generator threads; one is enough to saturate most servers
     #[arg(long, value_name = "COUNT", default_value_t = 1)]

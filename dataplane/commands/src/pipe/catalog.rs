@@ -19,6 +19,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::admin::{ServerArgs, status_of_pipes, wait_until_removed};
+use crate::confirmation::Confirmation;
 use crate::documents::{FileArgs, applied_line, print_manifest, title};
 use crate::table::pipe_table;
 
@@ -59,6 +60,8 @@ pub(super) struct ListArgs {
 pub(super) struct DeleteArgs {
     /// Name of the pipe
     pipe: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
     #[command(flatten)]
     catalog: CatalogArgs,
 }
@@ -186,6 +189,8 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
 
 pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let pipe = &args.pipe;
+    args.confirmation
+        .require(&format!("delete the pipe {pipe} with its position?"))?;
     if let Some(namespace) = &args.catalog.namespace {
         let catalog = pipe_objects_in(namespace).await?;
         warn_of_owner(&catalog, &ObjectName::new(Kind::Pipe, pipe)).await;

@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 
 use super::Target;
 use super::api::list_queues;
+use crate::confirmation::Confirmation;
 use crate::{objects, server_time};
 
 /// How long a command waits until its change has taken effect.
@@ -220,10 +221,16 @@ pub(super) async fn update(args: &UpdateArgs) -> Result<Outcome, Failure> {
     )
 }
 
-pub(super) async fn delete(target: &Target) -> Result<Outcome, Failure> {
+pub(super) async fn delete(
+    target: &Target,
+    confirmation: &Confirmation,
+) -> Result<Outcome, Failure> {
     let kinesis = target.client.connect()?;
     let queue = find_unowned(&kinesis, target).await?;
     let name = queue.queue_name;
+    confirmation.require(&format!(
+        "delete the queue {name}, which forgets its unacknowledged records and its dead letters?"
+    ))?;
     let input = DeleteQueueInput {
         queue_arn: queue.queue_arn,
     };

@@ -3,9 +3,11 @@
 use std::io::{self, IsTerminal as _};
 
 use anabranch_client::Operation;
-use anabranch_client::command::{ClientArgs, Failure, OutputArgs, print_message};
+use anabranch_client::command::{ClientArgs, Failure, OutputArgs};
 use clap::Args;
 use serde_json::{Value, json};
+
+use crate::confirmation::ask;
 
 #[derive(Debug, Args)]
 pub(super) struct PurgeArgs {
@@ -39,12 +41,9 @@ fn confirm(name: &str) -> Result<(), Failure> {
             "a purge removes all records of {name} for good: confirm it with --yes"
         )));
     }
-    print_message(&format!(
-        "remove all records of {name} for good, also those that its consumers have not read? [y/N]"
-    ));
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
-    if matches!(answer.trim(), "y" | "Y" | "yes") {
+    if ask(&format!(
+        "remove all records of {name} for good, also those that its consumers have not read?"
+    ))? {
         return Ok(());
     }
     Err(Failure::Other(anyhow::anyhow!("nothing was purged")))

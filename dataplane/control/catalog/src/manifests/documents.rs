@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_access::ResourcePolicy;
+use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_crds::manifest::ObjectParser;
 use anabranch_crds::{
     DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets, StreamConsumer,
     StreamConsumerSpec, labels,
 };
-use anabranch_domain::catalog::{Change, Snapshot, StreamStatus};
+use anabranch_domain::catalog::{Change, Snapshot, Stream, StreamStatus};
 use anabranch_domain::names::INTERNAL_PREFIX;
 use anabranch_domain::{ConsumerName, QueueUid, Timestamp};
 use anabranch_process::Entropy;
@@ -17,7 +18,7 @@ use serde_json::{Map, Value, json};
 
 use super::api::{Kind, ObjectName};
 use super::apply::{check_stream, check_tags_and_policy};
-use super::origin::{Origin, PLACEMENT_FIELDS};
+use super::origin::{DELETION_POLICY, Origin, PLACEMENT_FIELDS};
 use super::settings::StreamSettings;
 use super::{consequences, consumers, plan, queues};
 use crate::StatusSource;
@@ -180,7 +181,11 @@ impl Document {
         match &self.spec {
             Spec::Stream(desired) => {
                 let complete = stream.map(|it| origin.complete(it));
-                plan::stream_changes(desired, complete.as_ref(), entropy)
+                let settings = StreamSettings {
+                    is_retained: self.is_retained(desired, complete.as_ref(), origin),
+                    ..StreamSettings::desired(desired)
+                };
+                plan::stream_changes(desired, &settings, complete.as_ref(), entropy)
                     .map_err(|error| error.to_string())
             }
             Spec::Queue(desired) => {
@@ -196,6 +201,23 @@ impl Document {
                 })?;
                 Ok(consumers::changes(spec, consumer, stream, now))
             }
+        }
+    }
+
+    /// Whether a single server is to store `deletionPolicy: Retain`. As in a cluster, an omitted policy keeps the present one.
+    fn is_retained(
+        &self,
+        desired: &DesiredStream,
+        stream: Option<&Stream>,
+        origin: &Origin,
+    ) -> bool {
+        // The settings of a file in the manifest directory are not stored.
+        if origin.is_in_cluster() || origin.file.is_some() {
+            false
+        } else if self.placement.contains_key(DELETION_POLICY) {
+            desired.deletion_policy == DeletionPolicy::Retain
+        } else {
+            stream.is_some_and(|stream| StreamSettings::stored(stream).is_retained)
         }
     }
 
@@ -290,7 +312,8 @@ impl Document {
         }
         if !origin.is_in_cluster() {
             let unused = |field: &String| format!("spec.{field} has no effect on a single server.");
-            warnings.extend(self.placement.keys().map(unused));
+            let fields = self.placement.keys();
+            warnings.extend(fields.filter(|field| *field != DELETION_POLICY).map(unused));
         }
         if self.name.kind == Kind::DataStream
             && let Some(object) = &origin.object_name

@@ -15,7 +15,8 @@ use super::settings::StreamSettings;
 pub const MANIFEST_DIRECTORY: &str = "the manifest directory of the server (--manifests)";
 
 /// The fields of `DataStream.spec` that decide about pods and volumes. A gateway never writes them for a caller.
-pub const PLACEMENT_FIELDS: [&str; 4] = ["pool", "podTemplate", "replication", "deletionPolicy"];
+pub const PLACEMENT_FIELDS: [&str; 4] = ["pool", "podTemplate", "replication", DELETION_POLICY];
+pub(super) const DELETION_POLICY: &str = "deletionPolicy";
 
 /// What an installation knows about the manifest of an object beyond the snapshot.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +39,7 @@ impl Origin {
 
     /// Whether `kubectl delete` would keep the records of the stream.
     pub fn retains_records(&self) -> bool {
-        let policy = self.placement.get("deletionPolicy");
+        let policy = self.placement.get(DELETION_POLICY);
         policy.is_some_and(|value| *value == json!(DeletionPolicy::Retain))
     }
 

@@ -39,10 +39,11 @@ pub(crate) fn stream_name(desired: &DesiredStream) -> Result<StreamName, PlanErr
 /// The changes that a running installation needs for a manifest. `stream` is `None` if there is none yet.
 pub(crate) fn stream_changes(
     desired: &DesiredStream,
+    settings: &StreamSettings,
     stream: Option<&Stream>,
     entropy: &dyn Entropy,
 ) -> Result<Vec<Change>, PlanError> {
-    let settings = StreamSettings::desired(desired).encode();
+    let settings = settings.encode();
     let warm_mibps = desired.warm_throughput_mibps.filter(|it| *it > 0);
     let Some(stream) = stream else {
         let mut creation = creation(desired, entropy)?;
@@ -121,9 +122,9 @@ pub(crate) fn changes(
         shard_limits: _,
         durability: _,
         local_retention: _,
-        // Only the operator reads these.
-        replication_factor: _,
         deletion_policy: _,
+        // Only the operator reads this.
+        replication_factor: _,
     } = desired;
     let mut changes = Vec::new();
     changes.extend(mode_change(desired, stream));

@@ -10,7 +10,7 @@ use anabranch_domain::{QueueId, QueueUid, ShardUid, StreamUid, Timestamp};
 use anabranch_process::SystemEntropy;
 use serde_json::{Value, json};
 
-use super::{Origin, PLACEMENT_FIELDS, plan, queues, render};
+use super::{Origin, PLACEMENT_FIELDS, StreamSettings, plan, queues, render};
 
 const NOW: Timestamp = Timestamp::from_secs(1_700_000_000);
 
@@ -175,7 +175,9 @@ fn a_new_and_a_changed_stream_render_as_their_manifest() {
         every_setting(),
     ] {
         let stream = snapshot.stream("orders").map(AsRef::as_ref);
-        let changes = plan::stream_changes(&desired(&spec), stream, &SystemEntropy::new());
+        let wanted = desired(&spec);
+        let settings = StreamSettings::desired(&wanted);
+        let changes = plan::stream_changes(&wanted, &settings, stream, &SystemEntropy::new());
         for change in changes.expect("planned") {
             snapshot = apply(&snapshot, change);
         }

@@ -2,12 +2,13 @@
 //!
 //! Invariant: applying a rendered manifest changes nothing.
 
+use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_crds::{DataStreamSpec, Time, labels};
 use anabranch_domain::catalog::{Consumer, Queue, QueueStart, Stream, StreamMode, Tags};
 use serde_json::{Map, Value, json};
 
 use super::api::Kind;
-use super::origin::Origin;
+use super::origin::{DELETION_POLICY, Origin};
 use super::plan::shard_count;
 use super::settings::{StreamSettings, duration};
 use super::spec::{self, policy_json};
@@ -46,6 +47,10 @@ pub fn stream(stream: &Stream, origin: &Origin) -> Value {
     });
     let spec = without_defaults(&spec, &defaults);
     let mut manifest = manifest(Kind::DataStream, stream.name.as_str(), origin, &spec);
+    // On a single server, only a stated policy retains the records of a new stream.
+    if settings.is_retained {
+        manifest["spec"][DELETION_POLICY] = json!(DeletionPolicy::Retain);
+    }
     if settings.is_autoscaling_paused {
         manifest["metadata"]["annotations"] = json!({ labels::AUTOSCALING_PAUSED: "true" });
     }

@@ -15,6 +15,9 @@ pub struct StreamSettings {
     pub shard_limits: ShardLimits,
     pub durability: Durability,
     pub local_retention_secs: Option<u64>,
+    /// Whether a manifest has stated `deletionPolicy: Retain` on a single server. A cluster has that in the stream's placement.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_retained: bool,
 }
 
 impl StreamSettings {
@@ -25,6 +28,7 @@ impl StreamSettings {
             shard_limits: desired.shard_limits,
             durability: desired.durability,
             local_retention_secs: desired.local_retention.map(|it| it.as_secs()),
+            is_retained: false,
         }
     }
 
@@ -38,6 +42,7 @@ impl StreamSettings {
             shard_limits: spec.shard_limits,
             durability: spec.durability,
             local_retention_secs: local_retention.map(|it| it.as_secs()),
+            is_retained: false,
         }
     }
 
@@ -70,6 +75,8 @@ impl StreamSettings {
             // The permission for `UpdateShardCount` is enough for these two.
             autoscaling: _,
             is_autoscaling_paused: _,
+            // `DeleteStream` ignores the policy, so lifting it allows nothing new.
+            is_retained: _,
             shard_limits,
             durability,
             local_retention_secs,

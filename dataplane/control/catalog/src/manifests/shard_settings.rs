@@ -27,6 +27,7 @@ impl ShardSettings {
         let StreamSettings {
             autoscaling: _,
             is_autoscaling_paused: _,
+            is_retained: _,
             shard_limits,
             durability,
             local_retention_secs,
@@ -71,6 +72,7 @@ pub async fn apply_shard_settings(
         for stream in catalog.snapshot().streams.values() {
             let own = StreamSettings {
                 autoscaling: None,
+                is_retained: false,
                 ..files.settings(stream)
             };
             if own != StreamSettings::default() {

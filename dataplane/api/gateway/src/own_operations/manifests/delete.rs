@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anabranch_catalog::manifests::StreamSettings;
 use anabranch_catalog::manifests::api::{
     DeleteManifestsInput, DeleteManifestsOutput, DeleteOutcome, DeletedObject, Kind, ObjectName,
 };
@@ -125,6 +126,11 @@ async fn plan_deletion<'a>(
     if origin.retains_records() {
         return Err(validation(
             "its deletionPolicy is Retain: use `kubectl delete`, which keeps its records, or DeleteStream, which deletes them",
+        ));
+    }
+    if object.kind == Kind::DataStream && StreamSettings::stored(found.stream).is_retained {
+        return Err(validation(
+            "its deletionPolicy is Retain: apply it with `deletionPolicy: Delete` first, or use DeleteStream, which deletes its records",
         ));
     }
     let stream = found.stream.name.clone();

@@ -124,9 +124,9 @@ objectStore:
   localRetention: 24h
   # Time between restore points, at most 5m.
   backupInterval: 10s
-  # How long restore points are kept, at least 12h.
-  restoreWindow: 24h
-  # IfEmpty: a new installation restores the newest point of the prefix. The installation that wrote it stops accepting puts.
+  # How long restore points are kept, at least 12h. Empty: as long as before, and at least 24h.
+  restoreWindow: ""
+  # IfEmpty: a new installation restores the newest point of the prefix. It waits until the installation that wrote it has stopped.
   restore: Never
   # With restore: use the last point before this time, such as "2026-01-31T12:00:00Z".
   restoreTo: ""

@@ -55,8 +55,9 @@ class Site:
         shutil.rmtree(self.server.data_dir)
 
     def restore(self, *flags: str | Path, code: int = 0) -> tuple[Path, subprocess.CompletedProcess[str]]:
+        """Does not wait to see whether the owner has stopped."""
         target = self.scratch / k.unique_name("restored")
-        return target, self.run("restore", self.url, "--data-dir", target, *flags, code=code)
+        return target, self.run("restore", self.url, "--data-dir", target, "--take-over", *flags, code=code)
 
     def recover(self, *flags: str | Path, server_flags: tuple[str, ...] = ()) -> Any:
         """Restores, starts a server, and returns its client."""

@@ -45,6 +45,11 @@ def restart(site: Site, *flags: str) -> None:
     site.new_server(*flags, data_dir=site.server.data_dir).start()
 
 
+def key_file(site: Site) -> tuple[str, str]:
+    (path := site.scratch / "keys.yaml").write_text(f"default: {base64.b64encode(os.urandom(32)).decode()}")
+    return "--encryption-keys", str(path)
+
+
 def put_encrypted(kinesis: Any) -> None:
     kinesis.start_stream_encryption(**KEY)
     k.wait_active(kinesis, STREAM)
@@ -70,8 +75,24 @@ def test_a_dropped_recovery_key_is_a_warning_until_it_is_back_or_its_points_are_
     k.eventually(lambda: unsaved(site) is None, what="the end of the warning")
 
 
-def test_without_a_recovery_key_only_encrypted_records_are_a_warning(site: Site) -> None:
+def test_a_key_that_only_the_data_directory_has_encrypts_nothing_in_the_bucket(site: Site) -> None:
     kinesis = site.start()
+    with k.refused("KMSInvalidStateException"):
+        kinesis.start_stream_encryption(**KEY)
+    document = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": "new"}}
+    (file := site.scratch / "new.json").write_text(json.dumps(document | {"spec": {"encryption": {"keyId": "alias/new"}}}))
+    assert "--recovery-key" in site.run("apply", "-f", file, "--endpoint-url", site.server.endpoint, code=1).stderr
+
+    restart(site, *recovery_key(site))
+    put_encrypted(k.client(site.server))
+    with pytest.raises(RuntimeError, match=f"{STREAM} has encrypted records.*--recovery-key"):
+        restart(site)
+    assert "a restore needs the recovery key" in site.run("backup", "verify", site.url).stdout
+
+
+def test_without_a_recovery_key_only_encrypted_records_are_a_warning(site: Site) -> None:
+    own_keys = key_file(site)
+    kinesis = site.start(*own_keys)
     put(kinesis, b"plain")
     assert unsaved(site) is None and "warning" not in overview(site)
 
@@ -79,9 +100,11 @@ def test_without_a_recovery_key_only_encrypted_records_are_a_warning(site: Site)
     assert NEVER in str(unsaved(site)) and NEVER in overview(site)
 
     kinesis.stop_stream_encryption(**KEY)
-    restart(site)
+    restart(site, *own_keys)
     assert NEVER in str(unsaved(site)) and NEVER in overview(site)
     assert "has encrypted records" in site.restore("--read-only", code=1)[1].stderr
+    assert "a restore needs your copy of the key file" in site.run("backup", "verify", site.url).stdout
+    assert " ".join(own_keys) in site.restore(*own_keys)[1].stderr
 
 
 def test_a_missing_key_of_records_in_the_bucket_is_reported_until_it_is_back(site: Site) -> None:
@@ -119,7 +142,7 @@ def test_a_bad_edit_of_a_key_file_does_not_reach_the_backup(site: Site, bad: str
     keys.write_text(bad)
     site.back_up()
     site.lose_server()
-    assert read(site.recover(*recovery)) == [b"secret"]
+    assert read(site.recover(*recovery, server_flags=recovery)) == [b"secret"]
     assert (site.server.data_dir / "encryption-keys.yaml").read_text() == text
 
 
@@ -179,7 +202,7 @@ def test_no_point_is_called_good_after_the_key_of_recent_records_was_replaced(si
     site.new_server(*flags, data_dir=site.server.data_dir).start()
     site.back_up()
     site.lose_server()
-    assert read(site.recover(*recovery)) == [b"plain", b"secret"]
+    assert read(site.recover(*recovery, server_flags=recovery)) == [b"plain", b"secret"]
 
 
 def test_a_removed_key_of_records_in_the_middle_of_a_chunk_is_reported_until_it_is_back(site: Site) -> None:
@@ -224,6 +247,7 @@ def test_a_key_that_no_round_has_seen_in_the_key_file_is_reported_until_it_is_ba
     put_encrypted(site.start(*flags))
     assert site.server.stop() == 0
 
+    (site.server.data_dir / "no-backup").touch()
     # Without the bucket, no round runs. Each record fills a block of the chunk, and samples read only the first and the last one.
     records = [os.urandom(600_000) for _ in range(3)]
     for key, record in zip([usual, brief, usual], records, strict=True):
@@ -247,7 +271,7 @@ def test_a_key_that_no_round_has_seen_in_the_key_file_is_reported_until_it_is_ba
     site.back_up()
     site.run("backup", "status", site.url)
     site.lose_server()
-    assert read(site.recover(*recovery)) == [b"secret", *records]
+    assert read(site.recover(*recovery, server_flags=recovery)) == [b"secret", *records]
 
 
 @pytest.mark.nightly
@@ -265,6 +289,7 @@ def test_a_key_among_more_records_than_a_new_leader_reads_is_reported_until_it_i
         site.servers.append(Server("--encryption-keys", str(keys), *more, data_dir=site.server.data_dir))
         return k.client(site.server.start())
 
+    (site.server.data_dir / "no-backup").touch()
     # Without the bucket, no round sees the brief key. Its record is in the second block, which no sample reads.
     record = os.urandom(1_000_000)
     for key in [usual, brief]:

@@ -177,7 +177,7 @@ def test_an_encrypted_stream_stays_encrypted_and_needs_its_keys(site):
     assert "another recovery key" in site.restore(*recovery_key(site, "wrong"), code=1)[1].stderr
     assert len(site.objects("owners")) == 1
     for flags in (("--read-only", "--encryption-keys", key_file), key):
-        (record,) = k.read_all(site.recover(*flags), STREAM, FIRST)
+        (record,) = k.read_all(site.recover(*flags, server_flags=key), STREAM, FIRST)
         assert (record["Data"], record["EncryptionType"]) == (secret, "KMS")
 
 
@@ -197,7 +197,8 @@ def test_a_stream_that_was_encrypted_needs_its_keys_too(site, has_limits):
 
     assert read(site.recover(*key, server_flags=key)) == [b"record"] * 2
     assert site.server.stop() == 0
-    assert site.new_server(data_dir=site.server.data_dir).start().stop() == 0
+    directory = site.server.data_dir
+    assert site.new_server("--encryption-keys", str(directory / "encryption-keys.yaml"), data_dir=directory).start().stop() == 0
     assert "no recovery key any more" in site.server.log()
     assert "written without a recovery key" in site.restore(*key, code=1)[1].stderr
 
@@ -238,12 +239,37 @@ def test_a_drill_and_a_dry_run_leave_the_bucket_and_its_owner_alone(site):
     site.back_up()
 
 
+@pytest.mark.core
+def test_a_restore_leaves_an_idle_server_its_bucket_and_needs_no_flag_after_its_loss(site):
+    kinesis = site.start()
+    site.back_up()
+    target = site.scratch / "restored"
+    restore = ("restore", site.url, "--data-dir", target)
+    error = site.run(*restore, code=1).stderr
+    assert f"{site.server.data_dir} still writes" in error and "--read-only" in error and "--take-over" in error
+    assert not target.exists() and len(site.objects("owners")) == 1 and not site.objects("holds")
+
+    put(kinesis, b"later")
+    site.back_up()
+    site.lose_server()
+    site.run(*restore)
+    assert read(k.client(site.new_server(data_dir=target).start())) == [b"later"]
+
+
+def test_a_restore_does_not_wait_for_a_server_whose_points_are_rare(site):
+    server = site.new_server()
+    server.extra_args[server.extra_args.index("--backup-interval") + 1] = "1h"
+    server.start()
+    k.eventually(lambda: site.objects("points"), what="the only point")
+    assert "still writes" in site.run("restore", site.url, "--data-dir", site.scratch / "restored", code=1).stderr
+
+
 @pytest.mark.parametrize("point", ["restore-after-claim", "store-commit-before-sync", "restore-while-moving"])
 def test_a_restore_that_crashed_can_be_repeated(site, point):
     put(site.start(), b"kept")
     assert site.server.stop() == 0
     target = site.scratch / "restored"
-    command = [binary(), "restore", site.url, "--data-dir", str(target)]
+    command = [binary(), "restore", site.url, "--data-dir", str(target), "--take-over"]
     env = {**os.environ, "ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": f"{point}=return(abort)"}
     crashed = subprocess.run(command, capture_output=True, timeout=60, env=env)
     assert crashed.returncode < 0, crashed.stderr
@@ -267,6 +293,8 @@ def test_the_commands_of_the_manual(tmp_path, minio):
     started = []
     with contextlib.ExitStack() as servers:
         for command in commands:
+            if "--dry-run" in command:
+                assert started[0].stop() == 0
             if not command.startswith("anabranch standalone"):
                 subprocess.run(["bash", "-ec", command], cwd=tmp_path, env=env, check=True, timeout=90)
                 continue

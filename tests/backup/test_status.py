@@ -96,22 +96,14 @@ def test_a_restore_window_needs_a_unit(site: Site) -> None:
         site.new_server("--restore-window", "24").start()
 
 
-def test_a_start_without_the_bucket_is_a_warning_until_it_is_confirmed(site: Site) -> None:
+def test_a_start_without_the_bucket_needs_a_confirmation_each_time_that_it_ends_a_backup(site: Site) -> None:
     put(site.start(), b"one")
     directory = site.server.data_dir
-    assert site.server.stop() == 0
-
-    def warns_without_bucket() -> bool:
-        site.servers.append(Server(data_dir=directory))
-        site.server.start()
-        text = overview(site)
+    for _ in range(2):
         assert site.server.stop() == 0
-        return "The backup has ended" in text
-
-    assert warns_without_bucket() and warns_without_bucket()
-    (directory / "no-backup").touch()
-    assert not warns_without_bucket()
-    site.new_server(data_dir=directory).start()
-    assert "The backup has ended" not in overview(site)
-    assert site.server.stop() == 0
-    assert warns_without_bucket()
+        site.servers.append(Server(data_dir=directory))
+        with pytest.raises(RuntimeError, match="a start without --object-store would end"):
+            site.server.start()
+        (directory / "no-backup").touch()
+        assert site.server.start().stop() == 0
+        site.new_server(data_dir=directory).start()

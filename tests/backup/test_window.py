@@ -11,15 +11,32 @@ from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 
 
-def test_the_printed_command_has_the_window_of_the_newest_point(site: Site) -> None:
-    site.start()
-    early = site.back_up()["time"]
-    assert "--restore-window" not in site.restore("--read-only")[1].stderr
-    site.server.extra_args += ["--restore-window", "30d"]
-    site.server.restart()
+@needs_faketime
+def test_a_start_without_the_flag_keeps_the_window_also_after_a_restore(site: Site) -> None:
+    clock = Clock(site.scratch / "clock")
+    site.env |= clock.environment()
+    put(site.start("--restore-window", "30d"), b"one")
+    site.back_up()
     assert site.server.stop() == 0
-    for flags in ((), ("--to", early)):
-        assert "--restore-window 720h`" in site.restore(*flags)[1].stderr
+    old = site.objects("points")
+    directory = site.server.data_dir
+
+    def run_later(offset: str, *flags: str) -> None:
+        clock.set(offset)
+        site.new_server("--trust-clock", *flags, data_dir=directory).start()
+        site.back_up()
+
+    run_later("+3d")
+    assert site.server.stop() == 0
+    assert all(point.exists() for point in old)
+
+    directory, _ = site.restore()
+    run_later("+6d")
+    assert site.server.stop() == 0
+    assert all(point.exists() for point in old)
+
+    run_later("+9d", "--restore-window", "24h")
+    k.eventually(lambda: not old[0].exists(), what="the deletion of the old points")
 
 
 @needs_faketime

@@ -67,7 +67,7 @@ def test_a_restore_needs_only_the_bucket_and_the_recovery_key(release, tmp_path)
     facts, clock = unpack(release, "bucket", tmp_path)
     shutil.rmtree(tmp_path / "data")
     run(tmp_path, clock, "backup", "verify", BUCKET)
-    run(tmp_path, clock, "restore", BUCKET, "--data-dir=data", "--recovery-key=recovery-key")
+    run(tmp_path, clock, "restore", BUCKET, "--data-dir=data", "--recovery-key=recovery-key", "--take-over")
     with site(tmp_path, clock) as (server, lake):
         kinesis, expected = k.client(server.start()), facts["answers"]
         found = answers(server, has_tables=True)

@@ -12,8 +12,8 @@ import yaml
 from releases import interface
 
 CHART = interface.ROOT / "charts" / "anabranch"
-#: Values that 0.7.0 has removed.
-REMOVED_VALUES = {".prometheusRules.deprecatedAlerts = false"}
+#: Values that 0.7.0 has removed, and a default that now keeps a longer restore window.
+REMOVED_VALUES = {".prometheusRules.deprecatedAlerts = false", '.objectStore.restoreWindow = "24h"'}
 #: Defaults that 0.7.0 has raised.
 RAISED_DEFAULTS = re.compile(
     r"\.(gateway\.defaultReplicationFactor|pool\.minReplicas|(operator|worker)\.replicas|operator\.resources\.limits\.memory"

@@ -32,6 +32,8 @@ def test_every_command_has_its_arguments_with_the_same_defaults_variables_and_va
         for argument, facts in arguments.items():
             today = commands.get(command, {}).get(argument)
             changed = {"default 1"} if argument in RAISED_DEFAULTS else set()
+            # Without this flag, 0.7.0 keeps a longer window that the backup has.
+            changed |= {"default 24h"} if argument == "--restore-window" else set()
             if today is None or not set(facts) - changed <= set(today):
                 lost.append(f"{command} {argument}: was {facts}, is {today}")
     assert lost == []

@@ -137,6 +137,8 @@ def test_the_manifest_of_the_manual_sets_the_local_retention_of_its_stream(tiere
 
 
 def test_an_encrypted_stream_stays_encrypted(tiered):
+    (key := tiered.scratch / "recovery-key").write_bytes(base64.b64encode(os.urandom(32)))
+    tiered.server.extra_args += ["--recovery-key", str(key)]
     tiered.start()
     tiered.kinesis.start_stream_encryption(StreamName=STREAM, EncryptionType="KMS", KeyId="alias/aws/kinesis")
     k.wait_active(tiered.kinesis, STREAM)

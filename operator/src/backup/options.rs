@@ -51,9 +51,9 @@ pub struct BackupArgs {
     #[arg(long, value_name = "TIME", env = "ANABRANCH_BACKUP_INTERVAL", default_value = "10s", value_parser = parse_duration)]
     pub backup_interval: Duration,
 
-    /// How long restore points are kept
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_duration)]
-    pub restore_window: Duration,
+    /// How long restore points are kept [default: as long as before, and at least 24h]
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", value_parser = parse_duration)]
+    pub restore_window: Option<Duration>,
 
     /// File with the key that encrypts Secrets in the backup. Without it, the backup has no Secrets
     #[arg(long, value_name = "FILE", env = "ANABRANCH_RECOVERY_KEY")]

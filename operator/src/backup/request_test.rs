@@ -83,7 +83,7 @@ fn account() -> Account {
 fn options() -> BackupOptions {
     BackupOptions {
         interval: Duration::from_secs(10),
-        window: Duration::from_hours(24),
+        window: Some(Duration::from_hours(24)),
         recovery_key: None,
         name: "test".to_owned(),
     }

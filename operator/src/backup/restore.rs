@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anabranch_backup::restore::{self, LoadedPoint};
-use anabranch_backup::{BackupError, Inventory, owners};
+use anabranch_backup::{BackupError, Inventory, OwnerWatch, owners};
 use anabranch_catalog::{Catalog as _, PartialRestore};
 use anabranch_catalog_kube::{BucketState, KnownQueue, NewStreamDefaults, RunningRestore};
 use anabranch_crds::{DesiredStream, Time};
@@ -67,6 +67,7 @@ impl BackupController {
             return Ok(None);
         }
 
+        let owner = OwnerWatch::begin(bucket, SystemClock.now()).await?;
         let key = self.options.recovery_key.as_ref();
         let found = restore::find(bucket, args.restore_to, key).await?;
         let has_streams = found
@@ -91,6 +92,9 @@ impl BackupController {
                 "the newest point lacks {shards} shards, and its owner has written no complete one: choose a point with restoreTo"
             );
         }
+
+        let stopped = owner.require_stopped().await;
+        stopped.context("the restore waits until the old installation has stopped")?;
 
         info!(point = %found.point.name, "restoring");
         restore::hold(bucket, &found.point, SystemClock.now()).await?;

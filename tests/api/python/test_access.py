@@ -197,7 +197,8 @@ def test_the_cause_of_a_problem_of_the_backup_needs_all_streams(tmp_path):
     shop, nothing = (who for who in roles("user") if who.name in ("shop", "nothing"))
     (tmp_path / "bucket").mkdir()
     flags = ["--credentials", write_keys(tmp_path, ADMIN, shop, nothing), "--object-store", (tmp_path / "bucket").as_uri()]
-    with Server(*flags, "--backup-interval", "200ms", anonymous=False) as server:
+    (keys := tmp_path / "encryption-keys.yaml").write_text(f"default: {'A' * 43}=")
+    with Server(*flags, "--encryption-keys", str(keys), "--backup-interval", "200ms", anonymous=False) as server:
         admin = client(server, ADMIN)
         admin.call("kinesis:CreateStream", StreamName="shop-orders", ShardCount=1)
         encryption = {"StreamName": "shop-orders", "EncryptionType": "KMS", "KeyId": "alias/orders"}

@@ -112,7 +112,7 @@ class Testbed:
         """A new server, and the seconds from the start of the restore until it had acknowledged 500 records with random keys."""
         server, started = self.server(), time.monotonic()
         server.env = env or self.env
-        self.run("restore", self.url, "--data-dir", server.data_dir, env=env)
+        self.run("restore", self.url, "--data-dir", server.data_dir, "--take-over", env=env)
         try:
             server.spawn().wait_ready(600)
             records = [{"PartitionKey": str(it), "Data": b"-1:"} for it in range(500)]

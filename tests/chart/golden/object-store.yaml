@@ -1184,7 +1184,6 @@ spec:
             - {name: ANABRANCH_RESTORE_IF_EMPTY, value: "true"}
             - {name: ANABRANCH_RESTORE_POOL, value: "shared"}
             - {name: ANABRANCH_RESTORE_TO, value: "2026-01-31T12:00:00Z"}
-            - {name: ANABRANCH_RESTORE_WINDOW, value: "24h"}
             - name: ANABRANCH_OBJECT_STORE_ACCESS_KEY_ID
               valueFrom: {secretKeyRef: {name: "bucket-keys", key: accessKeyId}}
             - name: ANABRANCH_OBJECT_STORE_SECRET_ACCESS_KEY

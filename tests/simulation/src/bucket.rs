@@ -132,7 +132,7 @@ impl SimulatedBucket {
     pub(crate) async fn back_up(self: Arc<Self>) {
         let options = BackupOptions {
             interval: Duration::from_secs(2),
-            window: Duration::from_secs(24),
+            window: Some(Duration::from_secs(24)),
             recovery_key: None,
             name: "simulation".to_owned(),
         };

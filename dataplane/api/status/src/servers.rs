@@ -180,7 +180,7 @@ pub(crate) fn with_problems(
         };
         if server.is_error {
             problems.push(problem(Level::Error));
-        } else if server.shard.is_some() || server.is_unknown_state() || server.is_ended_backup() {
+        } else if server.shard.is_some() || server.is_unknown_state() {
             // A shard that a missing pod stops has an error of its own.
             harmless.push(problem(Level::Warning));
         } else {
@@ -301,13 +301,6 @@ pub(crate) mod tests {
         let advice = operator_down().advice;
         assert!(advice.contains("operator.enabled=false"));
         assert!(advice.contains("operator.watch=AllNamespaces"));
-    }
-
-    #[test]
-    fn an_ended_backup_does_not_hide_the_problem_of_a_stream() {
-        let problems = shown(vec![ServerProblem::of_ended_backup()], Level::Error);
-        assert_eq!(problems[0].text, "own");
-        assert_eq!(problems[1].level, Level::Warning);
     }
 
     #[test]

@@ -319,6 +319,16 @@ async fn verify(bucket: &Bucket, output: &OutputArgs) -> anyhow::Result<Report> 
         "the restore point of {time} is intact: {objects} objects with records"
     )];
     lines.extend(partial_line(point));
+    if let Some(stream) = found.encrypted_stream() {
+        let key = if found.has_secrets {
+            "the recovery key"
+        } else {
+            "your copy of the key file"
+        };
+        lines.push(format!(
+            "a restore needs {key}, because the stream {stream} has encrypted records"
+        ));
+    }
     let is_complete = point.behind.is_empty();
     let json = json!({ "time": time_text(point.name.time), "objects": objects, "isComplete": is_complete });
     let outcome = if is_complete {

@@ -17,8 +17,8 @@ use crate::restore::{self, Marker};
 
 /// Create the data directory of a single server from a backup
 ///
-/// From a bucket, it restores a point of the continuous backup, and takes the prefix over from its owner. Old records stay in
-/// the bucket. From a directory, it verifies the backup as `anabranch check` does, and copies it.
+/// From a bucket, it restores a point of the continuous backup, and takes the prefix over, unless its owner still writes to it.
+/// Old records stay in the bucket. From a directory, it verifies the backup as `anabranch check` does, and copies it.
 ///
 /// New shards replace all open ones, so that no consumer skips a new record. Exits with 3 if the data directory is complete but
 /// the output lists damage or something missing, and with 1 if there is no usable one.

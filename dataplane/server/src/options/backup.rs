@@ -9,8 +9,6 @@ use anabranch_user_files::read_text;
 use anyhow::Context as _;
 use clap::Args;
 
-/// The default of `--restore-window`.
-pub(crate) const RESTORE_WINDOW_DEFAULT: Duration = Duration::from_hours(24);
 const RECOVERY_KEY_FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The flags of a server.
@@ -21,9 +19,9 @@ pub struct BackupSettings {
     #[arg(long, value_name = "TIME", env = "ANABRANCH_BACKUP_INTERVAL", default_value = "10s", value_parser = parse_positive)]
     pub backup_interval: Duration,
 
-    /// How long to keep restore points, and the deleted and expired records that they need
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_window)]
-    pub restore_window: Duration,
+    /// How long to keep restore points, and the deleted and expired records that they need [default: as long as before, and at least 24h]
+    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", value_parser = parse_window)]
+    pub restore_window: Option<Duration>,
 
     /// File with 32 bytes in base64. With it, the backup has the key file, the access keys and the Secrets of pipes, encrypted
     #[arg(long, value_name = "FILE", env = "ANABRANCH_RECOVERY_KEY")]

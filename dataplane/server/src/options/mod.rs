@@ -21,7 +21,7 @@ use anabranch_client::command::Failure;
 pub(crate) use access::account;
 pub use access::{AccessOptions, Authentication};
 pub use backup::BackupSettings;
-pub(crate) use backup::{RESTORE_WINDOW_DEFAULT, read_recovery_key};
+pub(crate) use backup::read_recovery_key;
 pub use limits::LimitOptions;
 pub use listeners::{ConsoleMode, ListenerOptions, TlsOptions};
 pub use process::ProcessOptions;

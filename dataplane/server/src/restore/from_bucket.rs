@@ -4,11 +4,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anabranch_backup::owners::{self, Owner};
 use anabranch_backup::restore::{self, LoadedPoint, Progress, chunk_entries};
-use anabranch_backup::{BackupError, Inventory, RecoveryKey};
+use anabranch_backup::{BackupError, Inventory, OwnerWatch, RecoveryKey};
 use anabranch_bucket::Bucket;
 use anabranch_catalog::LocalCatalog;
 use anabranch_catalog::pipes::LocalPipeCatalog;
@@ -31,7 +30,6 @@ use tokio::runtime::Builder;
 use super::staging::{self, Staging};
 use super::{StoredClaim, drill, owner_name};
 use crate::data_dir::{CLOCK_HISTORY_FILE, CREDENTIALS_FILE, DRILL_FOLDER, KEY_FILE};
-use crate::options::RESTORE_WINDOW_DEFAULT;
 
 const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Logs that are written together. Their writes share group commits.
@@ -61,13 +59,25 @@ pub(crate) struct Prepared {
     pub(crate) inventory: Inventory,
     pub(crate) key_file: Option<String>,
     keys: KeyFile,
-    /// The restore window with which the new server keeps what the old one kept.
-    pub(crate) window: Duration,
     /// What `--allow-missing` has accepted.
     pub(crate) missing: Vec<String>,
 }
 
 impl BucketRestore {
+    /// Like [`Self::prepare`], but fails if the owner of the prefix still writes points.
+    pub(crate) async fn prepare_if_stopped(&self) -> anyhow::Result<Prepared> {
+        let watching = OwnerWatch::begin(&self.bucket, SystemClock.now()).await;
+        let owner = watching.context("read the restore point")?;
+        let prepared = self.prepare().await?;
+        match owner.require_stopped().await {
+            Err(error @ BackupError::InUse { .. }) => bail!(
+                "{error}: add --read-only to try the backup beside it. To replace it, stop it first, or add --take-over"
+            ),
+            stopped => stopped.context("look for new restore points")?,
+        }
+        Ok(prepared)
+    }
+
     /// Finds the restore point, and checks that its objects and keys are there. Writes nothing.
     pub(crate) async fn prepare(&self) -> anyhow::Result<Prepared> {
         staging::check_target(&self.target)?;
@@ -94,7 +104,6 @@ impl BucketRestore {
         let missing_key = restore::still_missing_key(&self.bucket, &found, &known).await;
         missing.extend(missing_key.context("check the keys of the records")?);
         let mut prepared = Prepared {
-            window: restore::window(&self.bucket, &found, RESTORE_WINDOW_DEFAULT).await?,
             inventory,
             found,
             key_file,

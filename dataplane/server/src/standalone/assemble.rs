@@ -27,6 +27,9 @@ use crate::gateways::{self, Backend, ServiceParts};
 use crate::restore::drill;
 use crate::shards::{ClockKeeper, ShardParts, Shards, connect_bucket, shard_limits};
 
+const UNSAVED_KEYS: &str = "no restore could read them, because only the data directory has their key. Start the server with \
+    --recovery-key, or name a copy of its encryption-keys.yaml with --encryption-keys";
+
 /// The components of a single server.
 pub(super) struct Components {
     pub(super) shards: Shards,
@@ -109,9 +112,22 @@ pub(super) async fn assemble_on(
 
     let keeper = ClockKeeper::new(Arc::clone(&clock), storage, Owner::SingleServer, &metrics)?;
     let guarded_clock: Arc<dyn Clock> = Arc::clone(&keeper.clock) as _;
-    let keys = Arc::new(match found_keys {
+    let keys = match found_keys {
         Some(keys) => keys,
         None => KeyFile::read_or_create(&storage.data_dir.join(KEY_FILE), &*entropy)?,
+    };
+    let bucket = storage
+        .bucket
+        .open()?
+        .map(|bucket| drill::view(bucket, &storage.data_dir))
+        .transpose()?;
+    let are_keys_saved =
+        options.backup.recovery_key.is_some() || options.access.encryption_keys.is_some();
+    let has_backup = bucket.is_some() && !drill::is_drill(&storage.data_dir);
+    let keys = Arc::new(if has_backup && !are_keys_saved {
+        keys.refusing(UNSAVED_KEYS)
+    } else {
+        keys
     });
     let catalog = LocalCatalog::open(
         Arc::clone(&store),
@@ -135,11 +151,6 @@ pub(super) async fn assemble_on(
     };
     let shards = Shards::assemble(shard_parts, &metrics)?;
     let stored = stored_shards(&catalog.snapshot());
-    let bucket = storage
-        .bucket
-        .open()?
-        .map(|bucket| drill::view(bucket, &storage.data_dir))
-        .transpose()?;
     connect_bucket(
         &shards.registry,
         bucket,

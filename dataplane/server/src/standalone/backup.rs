@@ -20,7 +20,7 @@ use anabranch_gateway::{CredentialsFile, Services};
 use anabranch_process::Clock;
 use anabranch_shard::{ShardRegistry, Tiering, upload_tail};
 use anabranch_shard_api::ServerProblem;
-use anyhow::{anyhow, bail};
+use anyhow::{anyhow, bail, ensure};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -76,12 +76,20 @@ fn report_drill(shards: &ShardRegistry) {
         .report_start(ServerProblem::warning(text.to_owned(), advice));
 }
 
-/// Warns that a server with a backup has started without its bucket.
-fn report_end(shards: &ShardRegistry) {
-    warn!("the backup has ended, because --object-store is not set");
-    shards
-        .faults()
-        .report_start(ServerProblem::of_ended_backup());
+/// Fails if a stream has encrypted records that no restore could read.
+fn check_keys_are_saved(services: &Services) -> anyhow::Result<()> {
+    let Some(reason) = services.keys.refusal() else {
+        return Ok(());
+    };
+    let now = services.now();
+    for stream in services.snapshot().streams.values() {
+        ensure!(
+            !stream.may_have_encrypted_records(now),
+            "the stream {} has encrypted records, and {reason}",
+            stream.name
+        );
+    }
+    Ok(())
 }
 
 impl ServerBackup {
@@ -103,11 +111,15 @@ impl ServerBackup {
         }
         let confirmation = directory.join(NO_BACKUP);
         let Some(tier) = shards.tier() else {
-            if earlier.is_some() && !confirmation.exists() {
-                report_end(shards);
-            }
+            ensure!(
+                earlier.is_none() || confirmation.exists(),
+                "this server has a backup, which a start without --object-store would end. Add the flag. To go on without a backup, \
+                 create the file {}",
+                confirmation.display()
+            );
             return Ok(None);
         };
+        check_keys_are_saved(&components.services)?;
         // The confirmation must not hide the next end of the backup. Usually there is none.
         let _ = std::fs::remove_file(confirmation);
 

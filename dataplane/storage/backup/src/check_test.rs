@@ -504,7 +504,7 @@ async fn a_closed_shard_is_asked_only_at_the_start_hourly_after_a_loss_and_while
     let closed = Arc::new(Closed(quiet.snapshot(), Mutex::default()));
     let options = BackupOptions {
         interval: WINDOW,
-        window: WINDOW,
+        window: Some(WINDOW),
         recovery_key: None,
         name: String::new(),
     };

@@ -35,6 +35,8 @@ pub enum BackupError {
         "the object owners/{claim} has vanished from {url}, so other objects may be lost too. A restart writes it again"
     )]
     ClaimVanished { url: String, claim: Claim },
+    #[error("{owner} still writes its backup to {url}, and a restore would stop it for good")]
+    InUse { url: String, owner: String },
     #[error("{url} has no restore point")]
     NoPoint { url: String },
     #[error("the oldest restore point is later than that time: `anabranch backup status` shows it")]

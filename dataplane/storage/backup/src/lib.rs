@@ -53,6 +53,7 @@ mod metrics;
 #[cfg(test)]
 mod model_test;
 mod objects;
+mod owner_watch;
 pub mod owners;
 pub mod restore;
 mod rounds;
@@ -70,6 +71,7 @@ pub use installation::{Installation, Resources};
 pub use inventory::{Gap, Inventory};
 pub use metrics::BackupMetrics;
 pub use objects::{POINTS, list_points, list_points_after, newest_point, read_point};
+pub use owner_watch::OwnerWatch;
 pub use rounds::{Backup, BackupOptions};
 pub use secrets::{InvalidRecoveryKey, RecoveryKey, Secrets};
 pub use tails::TailWriter;

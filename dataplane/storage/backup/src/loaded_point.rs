@@ -1,7 +1,6 @@
 //! A restore point that was read from the bucket with its catalog, and what a restore of it would lack.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use anabranch_domain::backup::Point;
 use anabranch_domain::catalog::Snapshot;
@@ -37,8 +36,6 @@ pub struct LoadedPoint {
     pub removed_keys: BTreeSet<String>,
     /// Whether the writer of the point would have noticed every missing key.
     pub are_keys_tracked: bool,
-    /// The restore window of the writer of the point, if the catalog has it.
-    pub window: Option<Duration>,
 }
 
 impl LoadedPoint {

@@ -118,7 +118,7 @@ impl Site {
     fn start_as(claim: Claim, quiet: &Arc<Quiet>, clock: &Arc<TestClock>) -> Backup {
         let options = BackupOptions {
             interval: WINDOW,
-            window: WINDOW,
+            window: Some(WINDOW),
             recovery_key: None,
             name: String::new(),
         };

@@ -401,7 +401,7 @@ async fn run(seed: u64) -> usize {
         let start = || {
             let options = BackupOptions {
                 interval: WINDOW,
-                window: WINDOW,
+                window: Some(WINDOW),
                 recovery_key: None,
                 name: String::new(),
             };
@@ -525,7 +525,7 @@ async fn a_log_that_has_lost_entries_stays_behind_until_it_is_closed() {
     let start = || {
         let options = BackupOptions {
             interval: WINDOW,
-            window: WINDOW,
+            window: Some(WINDOW),
             recovery_key: None,
             name: String::new(),
         };

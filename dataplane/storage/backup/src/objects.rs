@@ -66,6 +66,9 @@ pub(crate) struct CatalogObject {
     /// The restore window of the writer. `None` in a catalog that does not track keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_millis: Option<u64>,
+    /// The time between two rounds of the writer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_millis: Option<u64>,
 }
 
 /// The shards that were deleted before one round. The collector deletes their chunks when no kept point has them any more.
@@ -328,6 +331,20 @@ pub(crate) fn parse_point(name: &str) -> Option<PointName> {
 
 pub async fn read_point(bucket: &Bucket, name: PointName) -> Result<Point, BackupError> {
     read(bucket, &point_name(name)).await
+}
+
+/// The catalog of the point `name`. `None` if one of the two objects is lost, or is of a later release.
+pub(crate) async fn read_catalog_of(
+    bucket: &Bucket,
+    name: PointName,
+) -> Result<Option<CatalogObject>, BackupError> {
+    let reading = async { read(bucket, &read_point(bucket, name).await?.catalog).await };
+    match reading.await {
+        Err(error) if error.is_loss() || matches!(error, BackupError::UnknownVersion { .. }) => {
+            Ok(None)
+        }
+        catalog => catalog.map(Some),
+    }
 }
 
 impl CatalogObject {

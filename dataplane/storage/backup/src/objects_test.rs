@@ -106,6 +106,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         missing_key_use: None,
         removed_keys: BTreeSet::new(),
         window_millis: None,
+        interval_millis: None,
     };
     let bytes = golden("catalog", &encode("catalogs/x", &object));
     let stored: CatalogObject = decode("catalogs/x", &bytes).unwrap();
@@ -132,6 +133,7 @@ fn a_catalog_and_its_secrets_have_their_golden_bytes() {
         missing_key_use: None,
         removed_keys: BTreeSet::new(),
         window_millis: None,
+        interval_millis: None,
     };
     let bytes = golden("catalog_with_withheld_pipe", &encode("catalogs/x", &object));
     let stored: CatalogObject = decode("catalogs/x", &bytes).unwrap();

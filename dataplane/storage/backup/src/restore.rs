@@ -4,7 +4,6 @@
 //! present owner running. The new chunks do not harm that owner, because they have only committed entries.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anabranch_bucket::{Bucket, build_chunk};
 use anabranch_domain::backup::{Coverage, Point};
@@ -88,37 +87,7 @@ pub async fn open(
         withheld_pipes: object.withheld_pipes,
         missing_key: object.missing_key.or(unchecked),
         removed_keys: object.removed_keys,
-        window: object.window_millis.map(Duration::from_millis),
     })
-}
-
-/// The restore window that the writer of the newest point had. If that is unknown, returns a window that keeps the present points,
-/// and is at least `default`.
-pub async fn window(
-    bucket: &Bucket,
-    loaded: &LoadedPoint,
-    default: Duration,
-) -> Result<Duration, BackupError> {
-    let points = objects::list_points(bucket).await?;
-    let newest = points.last().copied().unwrap_or(loaded.point.name);
-    let stored = if newest == loaded.point.name {
-        loaded.window
-    } else {
-        let reading = async {
-            let point = objects::read_point(bucket, newest).await?;
-            open(bucket, point, None).await
-        };
-        match reading.await {
-            Err(error) if error.is_loss() => loaded.window,
-            read => read?.window,
-        }
-    };
-
-    // The first point is skipped, because the collector keeps one point from before the window.
-    let oldest = points.iter().skip(1).map(|name| name.time).min();
-    let span = newest.time.saturating_since(oldest.unwrap_or(newest.time));
-    let hours = Duration::from_hours(span.as_secs().div_ceil(3_600));
-    Ok(stored.unwrap_or(hours.max(default)))
 }
 
 /// Builds and uploads chunks from the entries of `point` that only tails have.

@@ -27,12 +27,14 @@ mod point;
 mod resume;
 mod status;
 
+const WINDOW_DEFAULT: Duration = Duration::from_hours(24);
+
 #[derive(Clone, Debug)]
 pub struct BackupOptions {
     /// The time between two rounds. It must not be zero.
     pub interval: Duration,
-    /// The restore window: how long points are kept.
-    pub window: Duration,
+    /// The restore window: how long points are kept. `None` keeps the window of the newest point, and at least a day.
+    pub window: Option<Duration>,
     /// Encrypts the secrets of the installation. Without it, the backup has no secrets.
     pub recovery_key: Option<RecoveryKey>,
     /// Tells people where the installation runs.
@@ -45,6 +47,8 @@ pub struct Backup {
     claim: Claim,
     installation: Arc<dyn Installation>,
     options: BackupOptions,
+    /// The restore window in effect. It is final before the first round, and the collector waits for that round.
+    window: Mutex<Duration>,
     /// This clock must be guarded against jumps, because it decides which points are old enough to delete.
     clock: Arc<dyn Clock>,
     status: watch::Sender<BackupStatus>,
@@ -117,6 +121,7 @@ impl Backup {
             bucket,
             claim,
             installation,
+            window: Mutex::new(options.window.unwrap_or(WINDOW_DEFAULT)),
             options,
             clock,
             status: watch::Sender::default(),
@@ -133,6 +138,10 @@ impl Backup {
     pub fn after(self, status: &BackupStatus) -> Self {
         *self.findings.lock() = Findings::inherited(status, self.claim.generation);
         self
+    }
+
+    fn window(&self) -> Duration {
+        *self.window.lock()
     }
 
     /// The receiver is notified after each round.

@@ -33,6 +33,7 @@ const KEY_BYTES: usize = 32;
 pub struct KeyFile {
     pub(crate) path: Option<PathBuf>,
     pub(crate) current: ArcSwap<Keys>,
+    refusal: Option<&'static str>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -97,6 +98,7 @@ impl KeyFile {
         Self {
             path: None,
             current: ArcSwap::default(),
+            refusal: None,
         }
     }
 
@@ -104,6 +106,7 @@ impl KeyFile {
         Ok(Self {
             path: Some(path.to_owned()),
             current: ArcSwap::from_pointee(Keys::read(path)?),
+            refusal: None,
         })
     }
 
@@ -112,6 +115,7 @@ impl KeyFile {
         Ok(Self {
             path: None,
             current: ArcSwap::from_pointee(Keys::parse(text, path)?),
+            refusal: None,
         })
     }
 
@@ -131,6 +135,18 @@ impl KeyFile {
             }
         }
         Self::read(path)
+    }
+
+    /// The same keys, with which no stream may start its encryption. `reason` is a clause about the records that they would encrypt.
+    #[must_use]
+    pub fn refusing(mut self, reason: &'static str) -> Self {
+        self.refusal = Some(reason);
+        self
+    }
+
+    /// Why no stream may start its encryption.
+    pub const fn refusal(&self) -> Option<&'static str> {
+        self.refusal
     }
 
     /// The key that encrypts new records of a stream with key id `id`. `None` if no key matches.
@@ -169,6 +185,7 @@ impl KeyFile {
         Self {
             path: None,
             current: ArcSwap::new(self.current.load_full()),
+            refusal: self.refusal,
         }
     }
 

@@ -42,6 +42,10 @@ pub(crate) async fn execute(
     if services.keys.encryption_key(&key).is_none() {
         return Err(key_not_found(key.as_str()));
     }
+    if let Some(reason) = services.keys.refusal() {
+        let message = format!("Records cannot be encrypted: {reason}.");
+        return Err(ApiError::new(ErrorKind::KMSInvalidStateException, message));
+    }
     let change = StartStreamEncryption {
         stream: stream.name.clone(),
         key,

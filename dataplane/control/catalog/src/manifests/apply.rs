@@ -74,6 +74,11 @@ pub(super) fn check_stream(desired: &DesiredStream, keys: &KeyFile) -> Result<()
     let Some(key) = &desired.encryption_key else {
         return Ok(());
     };
+    if let Some(reason) = keys.refusal() {
+        return Err(format!(
+            "spec.encryption: records cannot be encrypted: {reason}"
+        ));
+    }
     let is_known = key
         .parse::<KeyId>()
         .is_ok_and(|key| keys.encryption_key(&key).is_some());

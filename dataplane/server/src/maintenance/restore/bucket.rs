@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anabranch_bucket::ConnectionArgs;
 use anabranch_client::Position;
@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::data_dir::CREDENTIALS_FILE;
-use crate::options::{RESTORE_WINDOW_DEFAULT, read_recovery_key};
+use crate::options::read_recovery_key;
 use crate::restore::{BucketRestore, Prepared};
 use crate::time_text::{describe_time, time_text};
 
@@ -37,6 +37,10 @@ pub(super) struct BucketRestoreArgs {
     /// A drill: change nothing in the bucket. The server then runs no pipes, and is not backed up
     #[arg(long)]
     read_only: bool,
+
+    /// Do not check whether the old installation still writes to the bucket. If it does, it stops for good, and its newest records are lost
+    #[arg(long)]
+    take_over: bool,
 
     /// Check the restore point and print the report, but write nothing
     #[arg(long)]
@@ -63,7 +67,7 @@ impl BucketRestoreArgs {
     pub(super) fn is_used(&self) -> bool {
         let has_choice =
             self.to.is_some() || !self.stream.is_empty() || self.encryption_keys.is_some();
-        has_choice || self.read_only || self.dry_run || self.allow_missing
+        has_choice || self.read_only || self.take_over || self.dry_run || self.allow_missing
     }
 }
 
@@ -104,7 +108,12 @@ pub(super) fn run(
 
     // This runtime must outlive both steps, because it drives the connections that the second one uses again.
     let runtime = crate::runtime::build(Some(2))?;
-    let mut prepared = runtime.block_on(restore.prepare())?;
+    let mut prepared = if restore.is_drill || args.dry_run || args.take_over {
+        runtime.block_on(restore.prepare())?
+    } else {
+        output.print_status("checking that the old installation has stopped");
+        runtime.block_on(restore.prepare_if_stopped())?
+    };
     let total = prepared.inventory.tails.iter().map(|tail| tail.bytes).sum();
     let bar = output.progress(Some(total), "bytes");
     let progress = |bytes| bar.inc(bytes);
@@ -161,7 +170,11 @@ fn start_command(
     let was_anonymous = prepared.found.secrets.as_ref().is_some_and(|secrets| {
         secrets.key_file.is_some() && secrets.credentials.is_none() && secrets.of_cluster.is_empty()
     });
-    let window = Some(prepared.window).filter(|window| *window != RESTORE_WINDOW_DEFAULT);
+    // Without a recovery key, the server must be told of the user's copy of the keys.
+    let key_file = args
+        .encryption_keys
+        .as_deref()
+        .filter(|_| args.recovery_key.is_none());
     let flags = [
         ("data-dir", Some(shown(target))),
         ("credentials", (!was_anonymous).then_some(credentials)),
@@ -181,7 +194,7 @@ fn start_command(
             args.connection.object_store_ca.as_deref().map(shown),
         ),
         ("recovery-key", args.recovery_key.as_deref().map(shown)),
-        ("restore-window", window.map(window_text)),
+        ("encryption-keys", key_file.map(shown)),
     ];
     let flags_text: String = flags
         .into_iter()
@@ -189,16 +202,6 @@ fn start_command(
         .chain(was_anonymous.then(|| " --allow-anonymous".to_owned()))
         .collect();
     format!("anabranch standalone{flags_text}")
-}
-
-/// The value for `--restore-window`, rounded up.
-fn window_text(window: Duration) -> String {
-    let seconds = window.as_millis().div_ceil(1_000);
-    if seconds.is_multiple_of(3_600) {
-        format!("{}h", seconds / 3_600)
-    } else {
-        format!("{seconds}s")
-    }
 }
 
 #[derive(Serialize)]

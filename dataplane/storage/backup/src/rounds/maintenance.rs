@@ -32,7 +32,7 @@ impl Backup {
             bucket: &self.bucket,
             installation: &*self.installation,
             claim: self.claim,
-            horizon: self.clock.horizon(self.options.window),
+            horizon: self.clock.horizon(self.window()),
             now: self.clock.now(),
             collected: &self.collected,
         }
@@ -186,9 +186,6 @@ impl Backup {
     }
 
     pub(super) async fn collect_periodically(&self) {
-        let window = self.options.window;
-        let pause =
-            (window / COLLECTIONS_PER_WINDOW).clamp(COLLECTION_PAUSE_MIN, COLLECTION_PAUSE_MAX);
         let mut status = self.status();
         let mut expiry_due = Instant::now();
         loop {
@@ -197,6 +194,9 @@ impl Backup {
             };
             // The sender is a field of `self`, so this never fails.
             drop(status.wait_for(is_healthy).await);
+            let window = self.window();
+            let pause =
+                (window / COLLECTIONS_PER_WINDOW).clamp(COLLECTION_PAUSE_MIN, COLLECTION_PAUSE_MAX);
 
             let scope = if Instant::now() >= expiry_due {
                 Scope::All

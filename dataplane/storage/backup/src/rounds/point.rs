@@ -212,8 +212,7 @@ impl Backup {
 
     /// Forgets the last catalog object if the bucket has lost it, or if what it says about secrets and keys has changed.
     fn discard_outdated_upload(&self, state: &mut RoundState) {
-        let has_left_window =
-            |time: &mut Timestamp| *time < self.clock.horizon(self.options.window);
+        let has_left_window = |time: &mut Timestamp| *time < self.clock.horizon(self.window());
         let forgets_secrets = state.secrets_until.take_if(has_left_window).is_some();
         let missing_key = self.findings.lock().missing_key.clone();
         let removed_keys = self.findings.lock().key_removal.lacking_keys();
@@ -259,7 +258,8 @@ impl Backup {
             missing_key: state.missing_key.clone(),
             missing_key_use,
             removed_keys: state.removed_keys.clone(),
-            window_millis: self.options.window.as_millis().try_into().ok(),
+            window_millis: self.window().as_millis().try_into().ok(),
+            interval_millis: self.options.interval.as_millis().try_into().ok(),
         }
     }
 

@@ -2,12 +2,13 @@
 //! has stopped.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{Point, PointName};
 use tracing::warn;
 
-use super::{Backup, RoundState};
+use super::{Backup, RoundState, WINDOW_DEFAULT};
 use crate::BackupError;
 use crate::objects::{self, CatalogObject};
 use crate::owners::{self, Owner, Ownership};
@@ -104,6 +105,11 @@ impl Backup {
 
     /// Rebuilds the state from the bucket, at the start of the process.
     async fn read_state(&self) -> Result<RoundState, BackupError> {
+        if self.options.window.is_none() {
+            let stored = self.stored_window().await?;
+            *self.window.lock() = stored.max(WINDOW_DEFAULT);
+        }
+
         let last_round = self.installation.last_round();
         let was_restored = self.claim.generation > 1;
         let mut state = RoundState {
@@ -151,6 +157,22 @@ impl Backup {
         state.has_history = was_restored || point.name != newest;
         state.point = Some(Arc::new(point));
         Ok(state)
+    }
+
+    /// The restore window of the newest point, whoever has written it. If that is unknown, a window that keeps the present points.
+    async fn stored_window(&self) -> Result<Duration, BackupError> {
+        let Some(newest) = objects::newest_point(&self.bucket).await? else {
+            return Ok(Duration::ZERO);
+        };
+        let catalog = objects::read_catalog_of(&self.bucket, newest).await?;
+        if let Some(millis) = catalog.and_then(|catalog| catalog.window_millis) {
+            return Ok(Duration::from_millis(millis));
+        }
+
+        // The first point is skipped, because the collector keeps one point from before the window.
+        let points = objects::list_points(&self.bucket).await?;
+        let oldest = points.iter().skip(1).map(|name| name.time).min();
+        Ok(newest.time.saturating_since(oldest.unwrap_or(newest.time)))
     }
 
     /// Takes over the catalog of this installation's own `point`, and what it says about secrets and keys.

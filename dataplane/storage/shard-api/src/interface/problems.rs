@@ -10,7 +10,6 @@ use crate::proto as pb;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     UnknownState,
-    EndedBackup,
     Other,
 }
 
@@ -67,20 +66,6 @@ impl ServerProblem {
             format!("Records cannot be read, because the key file lacks their key {key}."),
             "Add the earlier key to `retired` in the key file. Keep the present keys: newer records may need them.",
         )
-    }
-
-    /// The problem of a server that had a backup, and has started without its bucket.
-    pub fn of_ended_backup() -> Self {
-        let text = "The backup has ended, because the server was started without --object-store.";
-        let advice = "Start the server with --object-store again. To go on without a backup, create the file `no-backup` in the data directory and restart the server.";
-        Self {
-            kind: Kind::EndedBackup,
-            ..Self::warning(text.to_owned(), advice)
-        }
-    }
-
-    pub fn is_ended_backup(&self) -> bool {
-        self.kind == Kind::EndedBackup
     }
 
     /// The problem of a pod that does not answer.

@@ -143,7 +143,7 @@ impl Site {
         self.0.world.pass_ms(1_000);
         let options = BackupOptions {
             interval: Duration::from_secs(10),
-            window: Duration::from_hours(24),
+            window: Some(Duration::from_hours(24)),
             recovery_key: None,
             name: String::new(),
         };

@@ -1036,7 +1036,7 @@ async fn write_point(server: &Server, start_index: u64) -> Backup {
     };
     let options = BackupOptions {
         interval: Duration::from_secs(10),
-        window: Duration::from_hours(1),
+        window: Some(Duration::from_hours(1)),
         recovery_key: None,
         name: String::new(),
     };

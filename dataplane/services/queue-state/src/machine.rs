@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_domain::Timestamp;
 use anabranch_queues::protocol::{
-    Command, Detail, Identity, OPERATION, Open, Request, Response, Retain, Status,
+    Command, Detail, Id, Identity, OPERATION, Open, Request, Response, Retain, Status,
 };
 use anabranch_queues::{STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
@@ -18,8 +18,8 @@ use crate::stored::{Header, Key, QueueKey, decode, decode_page, invalid};
 
 /// The number of earlier incarnations that a queue remembers.
 const REPLACED_MAX: usize = 8;
-/// For this time, an incarnation cannot be replaced by one that was created earlier, which an outdated catalog may name.
-/// Afterwards it is more likely that a clock was wrong.
+/// For this time, an incarnation that an outdated catalog may name cannot be opened: a deleted one, or one that is older than the
+/// open one. Afterwards it is more likely that a clock was wrong, or that a restore has brought the queue back.
 const OUTDATED_CATALOG_MAX_MS: u64 = 10 * 60 * 1000;
 /// How long the state of a queue that is not in the catalog, and the cursor of an expired shard, are kept. A restore creates the
 /// state before the queue, and an outdated catalog may still have the shard.
@@ -102,7 +102,9 @@ impl StateMachine for Machine {
             |since: Option<u64>| since.is_some_and(|time| time + GRACE_MS <= now.as_millis());
         let mut changes = Vec::new();
         self.queues.retain(|id, queue| {
-            if is_grace_over(queue.header.orphaned) {
+            let is_forgotten = is_tombstone(&queue.header)
+                && now.as_millis().abs_diff(queue.header.opened) >= OUTDATED_CATALOG_MAX_MS;
+            if is_forgotten || is_grace_over(queue.header.orphaned) {
                 changes.extend(deletions(*id, values));
                 return false;
             }
@@ -118,6 +120,21 @@ impl StateMachine for Machine {
         });
         changes
     }
+}
+
+/// The incarnation that replaces a deleted queue. No catalog has it, and it has no state but its header.
+fn tombstone(id: Id) -> Identity {
+    let none = u128::MAX.into();
+    Identity {
+        id,
+        uid: none,
+        scope: none,
+        stream: none,
+    }
+}
+
+fn is_tombstone(header: &Header) -> bool {
+    header.identity == tombstone(header.identity.id)
 }
 
 fn has_pages(id: u128, shard: u32, values: &Values) -> bool {
@@ -166,14 +183,11 @@ impl Machine {
                 return Ok(unchanged(Status::Replaced));
             }
             (Command::Open(open), _) => return Ok(self.open(identity, open, values, clock)),
+            (Command::Remove(()), None) => return Ok(self.remove(identity, values, clock)),
             _ => return Ok(unchanged(Status::NotOpen)),
         };
         if matches!(command, Command::Remove(())) {
-            self.queues.remove(&id);
-            return Ok(Applied {
-                response: Response::default(),
-                changes: deletions(id, values),
-            });
+            return Ok(self.remove(identity, values, clock));
         }
 
         let mut applied = queue.execute(values, clock, |edit| match command {
@@ -250,6 +264,28 @@ impl Machine {
             ..Response::default()
         };
         Applied { response, changes }
+    }
+
+    /// Replaces the state of a deleted queue with a [`tombstone`], so that a gateway that still lists the queue cannot open it again.
+    fn remove(&mut self, identity: Identity, values: &Values, clock: u64) -> Applied {
+        let id = u128::from(identity.id);
+        let earlier = self.queues.remove(&id).into_iter();
+        let replaced = [identity]
+            .into_iter()
+            .chain(earlier.flat_map(|queue| queue.header.replaced));
+        let queue = self.queues.entry(id).or_default();
+        queue.header = Header {
+            identity: tombstone(identity.id),
+            opened: clock,
+            replaced: replaced.take(REPLACED_MAX).collect(),
+            ..Header::default()
+        };
+        let mut changes = deletions(id, values);
+        changes.push(queue.header_change());
+        Applied {
+            response: Response::default(),
+            changes,
+        }
     }
 
     /// Marks the queues that the catalog lacks as orphans, and removes the mark from the others.

@@ -585,8 +585,27 @@ fn a_new_incarnation_starts_afresh_and_a_restored_one_continues() {
     replica.send(Command::Remove(()));
     replica.identity = last;
     assert_eq!(ordinals(&replica.take(3, 10, HOUR)), [0, 1, 2]);
+}
+
+#[test]
+fn an_outdated_catalog_cannot_open_a_deleted_queue_for_ten_minutes() {
+    let mut replica = Replica::opened();
+    replica.take(3, 10, HOUR);
     replica.send(Command::Remove(()));
+    replica.restart();
+    replica.expire();
+    assert_eq!(replica.open(1), Status::Replaced);
+
+    replica.clock += HOUR / 6;
+    replica.expire();
     assert!(replica.values.is_empty());
+
+    // The deletion can also overtake the first opening.
+    replica.send(Command::Remove(()));
+    assert_eq!(replica.open(1), Status::Replaced);
+    replica.identity.uid = 2.into();
+    assert_eq!(replica.open(1), Status::Open);
+    assert_eq!(ordinals(&replica.take(3, 10, HOUR)), [0, 1, 2]);
 }
 
 #[test]

@@ -56,9 +56,8 @@ async fn a_queue_that_does_not_continue_starts_afresh() {
 
 #[tokio::test(start_paused = true)]
 async fn a_queue_starts_afresh_after_delete_queue() {
-    // Without a receive, whose feed would open the queue again because this catalog still lists it.
-    let world = World::new(0, QueueAttributes::default()).await;
-    world.put(0, &["a".to_owned()], None);
+    // This catalog still lists the deleted queue, so the feed of the receive tries to open it again.
+    let world = with_two_waiting_records().await;
     world.remove_state().await;
     apply_again(&world, true).await;
     world.open(QUEUE).await;

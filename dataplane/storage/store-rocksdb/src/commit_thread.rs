@@ -369,24 +369,7 @@ impl Committer {
             self.sync_at = None;
         }
         for request in self.queue.take_requests() {
-            match request {
-                Request::Release(done)
-                    if self.index.has_much_garbage() || self.flushes.is_releasing() =>
-                {
-                    self.flushes.waiting.push(done);
-                }
-                Request::Release(done) => done(Ok(Vec::new())),
-                Request::Copy(entries, done) => {
-                    let copied = self.copy(entries);
-                    let failure = copied.clone().err();
-                    done(copied);
-                    let is_final =
-                        |error: &StoreError| !error.is_retryable() || self.queue.is_closed();
-                    if let Some(failure) = failure.filter(is_final) {
-                        return Err(failure);
-                    }
-                }
-            }
+            self.serve(request)?;
         }
         if group.is_empty() {
             if self.log.needs_note() {
@@ -409,6 +392,41 @@ impl Committer {
             }
         }
         self.maintain(operations, bytes)
+    }
+
+    /// An error is final for the store.
+    fn serve(&mut self, request: Request) -> Result<(), StoreError> {
+        let failure = match request {
+            Request::Release(done)
+                if !self.index.has_much_garbage() && !self.flushes.is_releasing() =>
+            {
+                answer(done, Ok(Vec::new()))
+            }
+            Request::Release(done) | Request::Flush(done) => {
+                self.flushes.waiting.push(done);
+                None
+            }
+            Request::Copy(entries, done) => answer(done, self.copy(entries)),
+            Request::EndSegment(done) => answer(done, self.end_segment()),
+            Request::Remains(segments, done) => {
+                answer(done, Ok(self.index.contents.find_remains(&segments)))
+            }
+        };
+        let is_final = |error: &StoreError| !error.is_retryable() || self.queue.is_closed();
+        failure.filter(is_final).map_or(Ok(()), Err)
+    }
+
+    /// See [`Request::EndSegment`].
+    fn end_segment(&mut self) -> Result<BTreeMap<u64, u64>, StoreError> {
+        // A write that has failed may have left a whole frame here, which must not become part of the log.
+        self.log.append(FrameBuilder::new())?;
+        let next = self.log.position().segment + 1;
+        self.files.reuse_none_before(next);
+        self.log.end_segment()?;
+        // This frame moves the index to the new segment.
+        let frame = self.log.append(FrameBuilder::new())?;
+        self.apply(&frame)?;
+        Ok(self.index.contents.occupancy.live_bytes_before(next))
     }
 
     /// Writes log entries again, without a sync: their old places are released only after the next flush of the index.
@@ -540,6 +558,13 @@ impl Drop for RefuseOnExit<'_> {
         refuse(self.queue.drain(), &StoreError::Closed);
         self.queue.refuse_requests(&StoreError::Closed);
     }
+}
+
+/// Passes `result` to `done`, and returns its error.
+fn answer<T>(done: Answer<T>, result: Result<T, StoreError>) -> Option<StoreError> {
+    let failure = result.as_ref().err().cloned();
+    done(result);
+    failure
 }
 
 fn refuse(pending: impl IntoIterator<Item = Pending>, error: &StoreError) {

@@ -1,6 +1,6 @@
 //! The queue between writers and the commit thread. It is bounded in bytes and write sets, and keeps their order.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
 use anabranch_store::{CommitCallback, StoreError, WriteSet};
@@ -29,14 +29,21 @@ pub(crate) type Answer<T> = Box<dyn FnOnce(Result<T, StoreError>) + Send>;
 pub(crate) enum Request {
     /// Flush the index, which releases segments without entries. The answer has the segments with deleted entries.
     Release(Answer<Vec<Remains>>),
+    /// Like `Release`, however little there is to release.
+    Flush(Answer<Vec<Remains>>),
     /// Write log entries again.
     Copy(Vec<Copied>, Answer<()>),
+    /// End the open segment, and reuse no file up to it. The answer has the size of the entries in each ended segment.
+    EndSegment(Answer<BTreeMap<u64, u64>>),
+    /// List the entries that these segments have.
+    Remains(BTreeSet<u64>, Answer<Vec<Remains>>),
 }
 
 impl Request {
     fn refuse(self, error: StoreError) {
         match self {
-            Self::Release(done) => done(Err(error)),
+            Self::Release(done) | Self::Flush(done) | Self::Remains(_, done) => done(Err(error)),
+            Self::EndSegment(done) => done(Err(error)),
             Self::Copy(_, done) => done(Err(error)),
         }
     }

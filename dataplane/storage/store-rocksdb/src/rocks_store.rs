@@ -34,6 +34,9 @@ use crate::segments::writer::LogWriter;
 use crate::shared_database::SharedDatabase;
 use crate::sync_receipt::SyncReceipt;
 
+/// An erasure flushes the index once for this many segments, and has the lists of their entries in memory.
+const ERASED_PER_FLUSH: usize = 64;
+
 /// Where groups are committed.
 enum CommitsOn {
     /// `None` once the thread was waited for.
@@ -54,6 +57,8 @@ pub struct RocksStore {
     health: Arc<Health>,
     /// Segments whose space a release has failed to return. The index reports each only once.
     unreleased: Mutex<Vec<Remains>>,
+    /// The size of the entries of each segment at the last erasure. A segment that still has this size needs no other.
+    erased: Mutex<BTreeMap<u64, u64>>,
     /// The size of the entries of each shard.
     log_bytes: Arc<Mutex<BTreeMap<u128, u64>>>,
     regrouping: Arc<Mutex<Regrouping>>,
@@ -146,6 +151,7 @@ impl RocksStore {
             trim_bytes: options.reserve_bytes_min(),
             health,
             unreleased: Mutex::default(),
+            erased: Mutex::default(),
             log_bytes,
             regrouping,
             observer: options.observer.clone(),
@@ -202,6 +208,25 @@ impl RocksStore {
             // Flush now, to free space before the next copies need it.
             self.flush_index(sparse)?;
         }
+        Ok(())
+    }
+
+    /// Flushes the index in any case. The next release gets the sparse segments that the flush reports.
+    fn force_flush(&self) -> Result<(), StoreError> {
+        let sparse = self.ask(Request::Flush)?;
+        self.unreleased.lock().extend(sparse);
+        Ok(())
+    }
+
+    fn erase_segment(&self, remains: &Remains) -> Result<(), StoreError> {
+        self.files.wait_for_readers(remains.segment);
+        let segment = SparseSegment {
+            segments: &self.files.segments(),
+            directory: self.uid().to_bits(),
+            remains,
+        };
+        segment.erase()?;
+        self.files.measure(remains.segment);
         Ok(())
     }
 
@@ -316,6 +341,35 @@ impl Store for RocksStore {
             }
         }
         released
+    }
+
+    fn erase(&self, is_cancelled: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        let mut erased = self.erased.lock();
+        // The next segment must not take the space that trims need.
+        if self.reserve.measure()? == Reserve::Low {
+            return Err(self.reserve.storage_low_error());
+        }
+        let sizes = self.ask(Request::EndSegment)?;
+        // This completes a regrouping, so the ended segments gain no entry from here on.
+        self.force_flush()?;
+        let mut changed = sizes.clone();
+        changed.retain(|segment, bytes| erased.get(segment) != Some(&*bytes));
+        let changed: Vec<u64> = changed.into_keys().collect();
+        for segments in changed.chunks(ERASED_PER_FLUSH) {
+            let segments = segments.iter().copied().collect();
+            let all_remains = self.ask(|done| Request::Remains(segments, done))?;
+            // After this flush, no start needs an entry that has left these segments. Those without entries are released.
+            self.force_flush()?;
+            for remains in &all_remains {
+                if is_cancelled() {
+                    return Err(StoreError::Closed);
+                }
+                self.erase_segment(remains)?;
+            }
+        }
+        self.files.reuse_all()?;
+        *erased = sizes;
+        Ok(())
     }
 
     fn log_bytes(&self, shard: ShardUid) -> u64 {

@@ -4,6 +4,7 @@
 mod conformance;
 mod crash;
 mod data_dir;
+mod erasure;
 mod full_disk;
 mod index_damage;
 mod inspection;

@@ -62,6 +62,12 @@ pub trait Store: Send + Sync + 'static {
     /// a blocking thread.
     fn release(&self) -> Result<(), StoreError>;
 
+    /// Removes the bytes of all deleted log entries from the files of the store, however little space they use. Blocks, at most for
+    /// as long as reading the disk takes. Fails with [`StoreError::Closed`] soon after `is_cancelled` is true.
+    fn erase(&self, _is_cancelled: &dyn Fn() -> bool) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Whether reads may wait for a disk. If so, call them on a blocking thread.
     fn may_block(&self) -> bool {
         true

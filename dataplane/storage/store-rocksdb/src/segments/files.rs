@@ -97,6 +97,28 @@ struct Released {
     /// Some readers may still have these.
     read: Vec<Arc<Segment>>,
     spare: Vec<PathBuf>,
+    /// The files with lower numbers may have bytes that are being erased.
+    first_reusable: u64,
+}
+
+impl Released {
+    fn is_reusable(&self, spare: &Path) -> bool {
+        number_of(spare).is_some_and(|number| number >= self.first_reusable)
+    }
+
+    fn take_reusable(&mut self) -> Option<PathBuf> {
+        let offset = self.spare.iter().rposition(|it| self.is_reusable(it))?;
+        Some(self.spare.remove(offset))
+    }
+
+    /// A file that is not reusable, or one beyond `spare_max`.
+    fn take_needless(&mut self, spare_max: usize) -> Option<PathBuf> {
+        match self.spare.iter().position(|it| !self.is_reusable(it)) {
+            Some(offset) => Some(self.spare.remove(offset)),
+            None if self.spare.len() > spare_max => self.spare.pop(),
+            None => None,
+        }
+    }
 }
 
 impl SegmentFiles {
@@ -192,7 +214,7 @@ impl SegmentFiles {
     /// written.
     pub(crate) fn create(&self, number: u64) -> Result<Arc<Segment>, StoreError> {
         self.collect_spare();
-        let spare = self.released.lock().spare.pop();
+        let spare = self.released.lock().take_reusable();
         self.create_from(number, spare)
     }
 
@@ -341,7 +363,7 @@ impl SegmentFiles {
 
     /// A released file becomes spare when its last reader is done.
     fn collect_spare(&self) {
-        let Released { read, spare } = &mut *self.released.lock();
+        let Released { read, spare, .. } = &mut *self.released.lock();
         let free = read.extract_if(.., |segment| Arc::strong_count(segment) == 1);
         spare.extend(free.map(|segment| self.path(segment.number)));
     }
@@ -354,16 +376,35 @@ impl SegmentFiles {
             Reserve::Low => 0,
         };
         self.collect_spare();
-        let mut released = self.released.lock();
-        let has_too_many = released.spare.len() > spare_max;
-        let Some(path) = released.spare.pop_if(|_| has_too_many) else {
+        let Some(path) = self.released.lock().take_needless(spare_max) else {
             return Ok(false);
         };
-        drop(released);
         let fail = |error: io::Error| io_error("delete a segment of the log", &error);
         let removed = fs::remove_file(&path);
         removed.map_err(|error| fail(self.keep_spare(path, error)))?;
         Ok(true)
+    }
+
+    /// Makes the files before `number` be deleted when they are released, until [`SegmentFiles::reuse_all`].
+    pub(crate) fn reuse_none_before(&self, number: u64) {
+        self.released.lock().first_reusable = number;
+    }
+
+    /// Deletes the released files that are not reusable, once their readers are done. Files that are released later are reused.
+    pub(crate) fn reuse_all(&self) -> Result<(), StoreError> {
+        loop {
+            while self.delete_spare(Reserve::Intact)? {}
+            let mut released = self.released.lock();
+            let first = released.first_reusable;
+            if released.read.iter().all(|it| it.number >= first)
+                && released.spare.iter().all(|it| released.is_reusable(it))
+            {
+                released.first_reusable = 0;
+                return Ok(());
+            }
+            drop(released);
+            thread::sleep(READER_POLL_INTERVAL);
+        }
     }
 
     /// Takes a spare file back after `error`, so that its space is not forgotten.

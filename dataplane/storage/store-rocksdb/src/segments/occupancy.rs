@@ -114,6 +114,14 @@ impl Occupancy {
         known.filter_map(|(segment, usage)| (!usage.is_empty()).then_some(*segment))
     }
 
+    /// The size of the entries of each segment before `end`.
+    pub(crate) fn live_bytes_before(&self, end: u64) -> BTreeMap<u64, u64> {
+        let known = self.segments.range(..end);
+        known
+            .map(|(segment, usage)| (*segment, usage.live_bytes))
+            .collect()
+    }
+
     /// The segments in which the entries of a shard lie in many small pieces.
     pub(crate) fn scattered(
         &self,

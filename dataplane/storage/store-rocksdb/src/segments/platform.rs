@@ -40,11 +40,11 @@ mod system {
                 warn!("the file system cannot reserve space: if it fills up, writes may stop until the next start");
             });
         }
-        if_supported(allocated)
+        if_supported(allocated).map(drop)
     }
 
-    /// Releases the blocks of a range, which then reads as zeros.
-    pub(crate) fn punch_hole(file: &File, start: u64, len: u64) -> io::Result<()> {
+    /// Releases the blocks of a range, which then reads as zeros. Returns false if the file system has no holes.
+    pub(crate) fn punch_hole(file: &File, start: u64, len: u64) -> io::Result<bool> {
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         if_supported(fallocate(file, flags, start, len))
     }
@@ -55,9 +55,10 @@ mod system {
         let _ = fadvise(file, offset.into(), len, Advice::WillNeed);
     }
 
-    fn if_supported(result: Result<(), Errno>) -> io::Result<()> {
+    fn if_supported(result: Result<(), Errno>) -> io::Result<bool> {
         match result {
-            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
+            Ok(()) => Ok(true),
+            Err(Errno::OPNOTSUPP) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
@@ -75,8 +76,8 @@ mod system {
 
     /// Releases nothing. The store then copies the remaining entries, as on a file system without holes.
     #[expect(clippy::unnecessary_wraps, reason = "the signature of Linux")]
-    pub(crate) fn punch_hole(_: &File, _: u64, _: u64) -> io::Result<()> {
-        Ok(())
+    pub(crate) fn punch_hole(_: &File, _: u64, _: u64) -> io::Result<bool> {
+        Ok(false)
     }
 
     pub(crate) fn read_ahead(_: &File, _: u32, _: u32) {}

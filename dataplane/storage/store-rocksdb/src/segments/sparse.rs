@@ -1,8 +1,10 @@
 //! Frees the space of deleted entries in a segment that still contains live ones. It punches holes in the file, and then copies
-//! the live entries to the end of the log if the holes free too little.
+//! the live entries to the end of the log if the holes free too little. An erasure also clears the blocks that they share.
 
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::MetadataExt;
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, MetadataExt};
 
 use anabranch_store::{Family, StoreError, failpoints};
 use bytes::Bytes;
@@ -92,6 +94,33 @@ impl SparseSegment<'_> {
         Ok(used > needed / 10 * 13)
     }
 
+    /// Makes the deleted entries read as zeros, and waits until that is on stable storage.
+    pub(crate) fn erase(&self) -> Result<(), StoreError> {
+        let fail = |error: io::Error| io_error("erase deleted entries", &error);
+        let Some(segment) = self.segments.get(self.remains.segment) else {
+            return Ok(());
+        };
+        let file = segment.file().map_err(fail)?;
+        self.visit_frames(&mut |frame| {
+            let mut deleted = Vec::new();
+            for operation in frame.operations() {
+                if let StoredOperation::Put { family, key, value } = operation
+                    && family == Family::Log
+                    && !self.remains.has(key)
+                {
+                    let start = u64::from(value.position.offset);
+                    deleted.push(start..start + u64::from(value.len));
+                }
+            }
+            deleted.sort_unstable_by_key(|bytes| (bytes.start, bytes.end));
+            for run in deleted.chunk_by(|one, next| one.end == next.start) {
+                clear(&file, run[0].start..run[run.len() - 1].end).map_err(fail)?;
+            }
+            Ok(())
+        })?;
+        file.sync_data().map_err(fail)
+    }
+
     /// Gives what is left to `copy`, in groups. Damaged entries stay.
     pub(crate) fn copy_remains(
         &self,
@@ -144,4 +173,17 @@ impl SparseSegment<'_> {
         }
         Ok(())
     }
+}
+
+/// Makes `bytes` of the file read as zeros, and frees the whole blocks among them.
+fn clear(file: &File, bytes: Range<u64>) -> io::Result<()> {
+    static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
+    if bytes.is_empty() || punch_hole(file, bytes.start, bytes.end - bytes.start)? {
+        return Ok(());
+    }
+    for start in bytes.clone().step_by(ZEROS.len()) {
+        let left = usize::try_from(bytes.end - start).unwrap_or(usize::MAX);
+        file.write_all_at(&ZEROS[..left.min(ZEROS.len())], start)?;
+    }
+    Ok(())
 }

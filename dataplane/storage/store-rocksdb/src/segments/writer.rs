@@ -80,7 +80,7 @@ impl LogWriter {
     /// Writes a frame without a sync. After an error, the log is as before.
     pub(crate) fn append(&mut self, frame: FrameBuilder) -> Result<Frame, StoreError> {
         if !self.has_room(frame.len() as usize) {
-            self.start_next_segment(SegmentFiles::create)?;
+            self.end_segment()?;
         }
         let frame = frame.finish(
             self.directory,
@@ -116,6 +116,15 @@ impl LogWriter {
         failpoints::pass(WHILE_RESERVING)?;
         self.start_next_segment(SegmentFiles::create)?;
         Ok(reserved.placement)
+    }
+
+    /// Continues the log in the next segment.
+    pub(crate) fn end_segment(&mut self) -> Result<(), StoreError> {
+        let end = self.position();
+        self.start_next_segment(SegmentFiles::create)?;
+        // The rest of a reused file has old records, which no erasure would find. The log does not depend on their removal.
+        let _ = self.files.release_after(end);
+        Ok(())
     }
 
     fn start_next_segment(

@@ -3,11 +3,22 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 
 from api.python.test_consumers import SHARD, create_leases, next_records, put
 from api.python.test_manage_commands import manifest, run
 from harness import kinesis as k
 from harness.server import Server
+
+ADDRESS = b"forget-me@example.com"
+
+
+def is_on_disk(server: Server, data: bytes) -> bool:
+    for segment in server.data_dir.rglob("*.segment"):
+        with suppress(FileNotFoundError):
+            if data in segment.read_bytes():
+                return True
+    return False
 
 
 def count(kinesis, stream: str) -> int:
@@ -22,12 +33,13 @@ def test_a_purge_keeps_shards_and_positions_and_outlasts_a_crash():
         create_leases(dynamodb, "billing", {SHARD: put(kinesis, "orders", 3)[0]})
         kinesis.split_shard(StreamName="orders", ShardToSplit=SHARD, NewStartingHashKey=str(1 << 127))
         k.wait_active(kinesis, "orders")
-        put(kinesis, "orders", 10)
+        put(kinesis, "orders", 9)
+        kinesis.put_record(StreamName="orders", PartitionKey="key", Data=ADDRESS)
         shards = k.shards(kinesis, "orders")
         iterators = [k.iterator(kinesis, "orders", it["ShardId"]) for it in shards]
 
         assert "--yes" in run(server, "streams", "purge", "orders", code=2).stderr
-        assert count(kinesis, "orders") == 13
+        assert count(kinesis, "orders") == 13 and is_on_disk(server, ADDRESS)
         run(server, "streams", "purge", "orders", "--yes")
         assert count(kinesis, "orders") == 0 and k.shards(kinesis, "orders") == shards
         assert next_records(kinesis, dynamodb, "billing", "orders") == 0
@@ -41,6 +53,7 @@ def test_a_purge_keeps_shards_and_positions_and_outlasts_a_crash():
         server.kill()
         server.start()
         assert count(k.client(server), "orders") == 4
+        k.eventually(lambda: not is_on_disk(server, ADDRESS), what="the erasure")
 
 
 def test_a_deletion_names_the_applications_and_a_reset_gives_them_the_new_stream():

@@ -347,12 +347,14 @@ fn a_purge_survives_the_round_trip_and_other_changes_but_no_restore() {
     let end = PurgeEnd {
         log_index: 4,
         ordinal: 7,
+        last_arrival: catalog.now,
     };
     let ends: Vec<_> = stream.shards.keys().map(|id| (*id, end)).collect();
     let purge = stream.purge_until(ends, catalog.now);
     let change = PurgeStream {
         stream: TestCatalog::name(),
         purge: purge.clone(),
+        replaces: None,
     };
     catalog.commit(change, Role::Gateway, usize::MAX);
     catalog.scale(3);

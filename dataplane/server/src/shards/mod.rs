@@ -22,7 +22,7 @@ use anabranch_queues::protocol::OPERATION;
 use anabranch_raft::Peers;
 use anabranch_shard::{
     ServedShards, ShardLimits, ShardMetrics, ShardRegistry, StartCheck, StoreMetrics, StoredShard,
-    Throttles, expire_tokens, record_load_history,
+    Throttles, erase_purged, expire_tokens, record_load_history,
 };
 use anabranch_shard_api::{KeyFile, KeyRotation};
 use anabranch_state::LocalStates;
@@ -167,6 +167,8 @@ impl Shards {
             tasks.stop_token(),
         );
         tasks.spawn_graceful("purges", purging);
+        let erasing = erase_purged(Arc::clone(&self.registry), tasks.stop_token());
+        tasks.spawn_graceful("erasure", erasing);
 
         let tiering = tiering::tier_periodically(
             maintenance.catalog,

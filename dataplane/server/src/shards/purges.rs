@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
-use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::catalog::{PurgeEnd, Snapshot, Stream};
 use anabranch_domain::{InitialState, ShardUid};
 use anabranch_shard::{ShardRegistry, Sweeper};
-use anabranch_store::LogError;
+use anabranch_shard_api::ReadError;
 use futures_util::{StreamExt as _, stream};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -50,12 +50,12 @@ pub(super) async fn follow(
     }
 }
 
-/// A local shard with purged entries before `end_index`.
+/// A local shard with purged entries before `end`.
 #[derive(Clone, Copy)]
 struct Target {
     shard: ShardUid,
     initial_state: InitialState,
-    end_index: u64,
+    end: PurgeEnd,
 }
 
 fn targets(snapshot: &Snapshot, is_local: impl Fn(ShardUid) -> bool) -> Vec<Target> {
@@ -66,7 +66,7 @@ fn targets(snapshot: &Snapshot, is_local: impl Fn(ShardUid) -> bool) -> Vec<Targ
             targets.extend(stream.purge_end(shard).map(|end| Target {
                 shard: shard.uid,
                 initial_state: InitialState::of(shard),
-                end_index: end.log_index,
+                end,
             }));
         }
     }
@@ -76,9 +76,9 @@ fn targets(snapshot: &Snapshot, is_local: impl Fn(ShardUid) -> bool) -> Vec<Targ
 /// Returns whether entries were trimmed. The next round repeats a trim that has failed.
 async fn trim(shards: &ShardRegistry, target: Target) -> bool {
     let shard = shards.shard(target.shard, target.initial_state);
-    match shard.purge(target.end_index).await {
+    match shard.purge(target.end).await {
         Ok(is_trimmed) => is_trimmed,
-        Err(LogError::Destroyed) => false,
+        Err(ReadError::Gone) => false,
         Err(error) => {
             warn!(shard = %target.shard, %error, "purged records not trimmed, retrying");
             false

@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 pub use self::tail_cache::TailCache;
-use super::{ShardSnapshot, recovery};
+use super::{ShardSnapshot, recovery, shard_start};
 use crate::divergence::Divergence;
 use crate::in_flight::InFlightWrites;
 use crate::leader_history::LeaderHistory;
@@ -261,6 +261,11 @@ impl Journal {
     /// The indexes of the entries that readers may see: not trimmed and applied.
     pub fn visible(&self) -> Option<Range<u64>> {
         self.with(|state| state.first_index()..state.visible_end())
+    }
+
+    /// The index before which a purge has removed the entries of the shard. 0 before the log is loaded.
+    pub fn shard_start(&self) -> u64 {
+        self.with(|state| state.shard_start).unwrap_or(0)
     }
 
     /// The entries before [`Self::visible`] that the bucket serves. `None` if there are none, or the log is not loaded.
@@ -524,6 +529,7 @@ impl Journal {
         set.delete_range(Family::Raft, RaftKey::all(self.shard));
         Divergence::add_deletion(&mut set, self.shard);
         LeaderHistory::add_deletion(&mut set, self.shard);
+        shard_start::add_deletion(&mut set, self.shard);
         commit(&*self.store, set).await?;
         self.unload();
         Ok(())

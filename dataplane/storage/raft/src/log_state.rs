@@ -22,6 +22,8 @@ pub struct LogState {
     pub purged: Option<Position>,
     /// The trimmed entries that the bucket serves.
     pub cold: Option<ColdRange>,
+    /// The entries before this index are to be trimmed: see [`crate::shard_start`].
+    pub shard_start: u64,
     /// The last entry of the log, or `purged` if the log is empty.
     pub last: Option<Position>,
     /// Where the next entry is placed: the ordinal, time, phase and epoch after the last entry.
@@ -83,6 +85,7 @@ impl LogState {
         Self {
             purged: None,
             cold: None,
+            shard_start: 0,
             last: None,
             entry_position: entry_position_of(&shard),
             applied: None,
@@ -136,6 +139,11 @@ impl LogState {
     /// The index after the last trimmed entry.
     pub fn first_index(&self) -> u64 {
         self.purged.map_or(0, |purged| purged.index + 1)
+    }
+
+    /// The index of the oldest entry that the log or the bucket serves.
+    pub fn oldest_index(&self) -> u64 {
+        (self.cold).map_or(self.first_index(), |cold| cold.start_index)
     }
 
     /// The index of the next entry.

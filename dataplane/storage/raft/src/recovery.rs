@@ -14,7 +14,7 @@ use anabranch_store::entry::{Close, Entry, EntryKind, Envelope, Tokens, tokens};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
 use anabranch_store::{Family, LogError, Order, Store, StoreError};
 
-use super::ShardSnapshot;
+use super::{ShardSnapshot, shard_start};
 use crate::divergence::Divergence;
 use crate::log_state::{LogState, entry_position_after};
 use crate::stored_values::{decode_position, decode_vote};
@@ -89,6 +89,7 @@ pub(crate) fn load(
     // An existing log may contain recent appends, which are loaded later.
     state.has_recent_appends = last.is_none() && values.snapshot.is_none();
     state.purged = values.purged;
+    state.shard_start = shard_start::read(store, shard)?;
     state.vote = values.vote;
     state.is_joining = values.is_joining;
     state.committed = values.committed;

@@ -53,6 +53,7 @@ pub(crate) fn entries(
         previous: Some(previous),
         entries: (1..=count).map(entry).collect(),
         committed: Some(committed),
+        shard_start: 0,
     }
 }
 

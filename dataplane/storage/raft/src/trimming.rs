@@ -106,7 +106,7 @@ pub(crate) async fn shorten_cold(
 }
 
 /// Changes the running replica, and waits until the change is on disk. The caller holds the lifecycle lock.
-async fn write(
+pub(crate) async fn write(
     group: &GroupState,
     change: impl FnOnce(&mut Replica) -> Result<(), LogError>,
 ) -> Result<(), LogError> {

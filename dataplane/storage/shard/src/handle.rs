@@ -6,6 +6,7 @@
 
 mod batch_window;
 mod factory;
+mod purge;
 pub(crate) mod restart_backoff;
 mod running_groups;
 mod tail;
@@ -396,24 +397,6 @@ impl ShardHandle {
         trim::trim(&self.group, horizon, reads_max).await
     }
 
-    /// Trims the entries before `end_index` that this replica has applied, in the log and in the bucket. Returns whether there
-    /// were any.
-    pub async fn purge(&self, end_index: u64) -> Result<bool, LogError> {
-        self.load().await?;
-        let visible = self.journal().visible().ok_or(LogError::Reloading)?;
-        let local_end = end_index.min(visible.end);
-        let has_local = visible.start < local_end;
-        if has_local {
-            self.group.trim_through(local_end - 1).await?;
-        }
-        // The cold range comes second, because entries may have moved there meanwhile.
-        let has_cold = (self.journal().cold_range()).is_some_and(|it| it.start_index < end_index);
-        if has_cold {
-            self.group.trim_cold(end_index).await?;
-        }
-        Ok(has_local || has_cold)
-    }
-
     /// Moves the trim horizon of the records in the bucket. Returns whether some have not expired, and so no local one has.
     async fn expire_cold(&self, before: Timestamp) -> Result<bool, LogError> {
         if self.journal().cold_range().is_some() {
@@ -440,12 +423,16 @@ impl ShardHandle {
         })
     }
 
-    /// A replica that has diverged sends its readers to the leader.
+    /// A replica that has diverged sends its readers to the leader. One that has just learnt of a purge carries it out.
     async fn load_for_reading(&self) -> Result<(), LogError> {
         self.load().await?;
         if self.journal().divergence().is_some() {
             let leader = self.group.leadership().other_leader();
             return Err(LogError::NotLeader { leader });
+        }
+        if self.has_purged_entries() {
+            // Damage to a purged entry must not fail the readers of later ones. Gateways still skip the purged records.
+            let _ = Box::pin(self.trim_before(self.journal().shard_start())).await;
         }
         Ok(())
     }

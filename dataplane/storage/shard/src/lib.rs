@@ -60,6 +60,7 @@ pub use metrics::store::StoreMetrics;
 pub use pod::budget::PodBudget;
 pub use pod::elections::Elections;
 pub use pod::registry::{ShardRegistry, StoredShard};
+pub use retention::erasure::erase_purged;
 pub use retention::rules::RetentionRules;
 pub use retention::trim::Trimmed;
 pub use retention::{RetentionTarget, Sweeper};

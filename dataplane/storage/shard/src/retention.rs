@@ -1,5 +1,6 @@
 //! Trims expired log entries in bounded rounds, and frees their disk space.
 
+pub(crate) mod erasure;
 pub(crate) mod expiry;
 pub(crate) mod oldest;
 pub(crate) mod rules;

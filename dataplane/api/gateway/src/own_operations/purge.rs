@@ -34,6 +34,7 @@ pub(super) async fn purge(services: &Services, name: &str) -> Result<Value, ApiE
     let change = PurgeStream {
         stream: stream.name.clone(),
         purge,
+        replaces: stream.purge.clone(),
     };
     let snapshot = change::commit(services, change.into(), name).await?;
 

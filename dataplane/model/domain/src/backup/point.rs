@@ -342,6 +342,10 @@ impl RoundSpans {
 
 /// A round does not ask every shard, and a leader may not have carried out the purge yet.
 fn leave_out_purged(span: &mut ShardEnd, end: PurgeEnd) {
+    // Only the leader knows whether later records have taken the purged positions.
+    if span.last_arrival > end.last_arrival {
+        return;
+    }
     span.start_index = span.start_index.max(end.log_index.min(span.end_index));
     span.start_ordinal = span.start_ordinal.max(end.ordinal.min(span.next_ordinal));
 }

@@ -1,17 +1,21 @@
 //! Describes which records of a stream a purge has removed (ADR 49).
 //!
-//! A purge removes by positions in logs and not by time. So it covers no later record, however late it is carried out.
+//! A purge removes by positions in logs, so it covers no later record, however late it is carried out. A log from an older volume
+//! snapshot gives these positions to new records. Their arrival times tell them from the purged ones.
 
 use serde::{Deserialize, Serialize};
 
 use super::Shard;
+use crate::time::CLOCK_SKEW_MAX;
 use crate::{HighWatermark, ShardId, StreamUid, Timestamp};
 
-/// The position in a shard before which all records are purged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// The position in a shard before which records are purged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PurgeEnd {
     pub log_index: u64,
     pub ordinal: u64,
+    /// A record that arrived later is not purged, whatever its position.
+    pub last_arrival: Timestamp,
 }
 
 impl PurgeEnd {
@@ -19,6 +23,7 @@ impl PurgeEnd {
     pub const WHOLE_SHARD: Self = Self {
         log_index: u64::MAX,
         ordinal: u64::MAX,
+        last_arrival: Timestamp::MAX,
     };
 }
 
@@ -27,6 +32,7 @@ impl From<HighWatermark> for PurgeEnd {
         Self {
             log_index: end.end_index,
             ordinal: end.next_ordinal,
+            last_arrival: end.last_arrival,
         }
     }
 }
@@ -40,8 +46,12 @@ pub struct Purge {
     /// The last restore before the purge. A restored stream keeps its UID, and has records again at the same positions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restore: Option<u64>,
-    /// By the gateway's clock. It selects no record, and only tells a failover or an import that copies may be missing.
+    /// By the gateway's clock. It tells a failover or an import that copies may be missing.
     pub time: Timestamp,
+    /// No purged record arrived later, by the clocks of the leaders. One time for all shards keeps the annotation short. Version
+    /// 0.6.0 did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    last_arrival: Option<Timestamp>,
     /// Shards from this ID on are younger than the purge.
     next_shard: ShardId,
     /// The index, the log index and the ordinal of each shard that was open, sorted. Names for thousands of them would not fit into an
@@ -50,14 +60,18 @@ pub struct Purge {
 }
 
 impl Purge {
-    /// `ends` must have all shards below `next_shard` that are open.
+    /// `ends` must have all shards below `next_shard` that are open. The others were closed at `last_closing` or earlier.
     pub(super) fn new(
         stream: StreamUid,
         restore: Option<u64>,
         next_shard: ShardId,
         ends: impl IntoIterator<Item = (ShardId, PurgeEnd)>,
+        last_closing: Option<Timestamp>,
         time: Timestamp,
     ) -> Self {
+        let ends: Vec<_> = ends.into_iter().collect();
+        let arrivals = ends.iter().map(|(_, end)| end.last_arrival);
+        let last_arrival = arrivals.chain(last_closing).max();
         let mut ends: Vec<_> = ends
             .into_iter()
             .map(|(shard, end)| (shard.index(), end.log_index, end.ordinal))
@@ -67,6 +81,7 @@ impl Purge {
             stream,
             restore,
             time,
+            last_arrival,
             next_shard,
             ends,
         }
@@ -81,8 +96,8 @@ impl Purge {
     pub(super) fn end_in(&self, shard: &Shard) -> Option<PurgeEnd> {
         // The children of a split are hidden until all of them exist. Meanwhile, another split can show children with higher IDs.
         let had_open_parent = || (shard.parents()).any(|id| self.listed_end(id.index()).is_some());
-        let was_closed =
-            shard.id < self.next_shard && shard.status.is_closed() && !had_open_parent();
+        let is_closed_in_time = (shard.closed_at()).is_some_and(|at| at <= self.last_arrival());
+        let was_closed = shard.id < self.next_shard && is_closed_in_time && !had_open_parent();
         let listed = self.listed_end(shard.id.index());
         let end = listed.or(was_closed.then_some(PurgeEnd::WHOLE_SHARD))?;
         (end.ordinal > 0).then_some(end)
@@ -91,7 +106,15 @@ impl Purge {
     fn listed_end(&self, shard: u32) -> Option<PurgeEnd> {
         let offset = self.ends.binary_search_by_key(&shard, |end| end.0).ok()?;
         let (_, log_index, ordinal) = self.ends[offset];
-        Some(PurgeEnd { log_index, ordinal })
+        Some(PurgeEnd {
+            log_index,
+            ordinal,
+            last_arrival: self.last_arrival(),
+        })
+    }
+
+    fn last_arrival(&self) -> Timestamp {
+        (self.last_arrival).unwrap_or_else(|| self.time.plus(CLOCK_SKEW_MAX))
     }
 
     /// Covers the records of both purges. Two purges at the same time can be stored in either order.
@@ -102,6 +125,7 @@ impl Purge {
         } else {
             (self.clone(), other)
         };
+        merged.last_arrival = Some(self.last_arrival().max(other.last_arrival()));
         merged.time = merged.time.max(earlier.time);
         for (shard, log_index, ordinal) in &mut merged.ends {
             if let Some(end) = earlier.listed_end(*shard) {

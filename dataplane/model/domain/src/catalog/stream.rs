@@ -214,7 +214,8 @@ impl Stream {
         let next_shard = newest.and_then(|id| id.checked_add(1));
         let next_shard = next_shard.unwrap_or(ShardId::FIRST);
         let restore = self.lost_shards.last().map(|it| it.restore);
-        Purge::new(self.uid, restore, next_shard, ends, now)
+        let last_closing = self.shards.values().filter_map(|it| it.closed_at()).max();
+        Purge::new(self.uid, restore, next_shard, ends, last_closing, now)
     }
 
     /// Where the purged records of `shard` end. `None` if it has none.
@@ -225,7 +226,10 @@ impl Stream {
     /// The archive of `shard` without its purged records.
     pub fn unpurged_archive(&self, shard: &Shard) -> Option<Archive> {
         let mut archive = shard.archive?;
-        if let Some(end) = self.purge_end(shard) {
+        // An archive with later records was made after the purge, from a log that had carried it out.
+        if let Some(end) = self.purge_end(shard)
+            && archive.last_arrival <= end.last_arrival
+        {
             let purged_until = end.log_index.min(archive.end_index);
             archive.start_index = archive.start_index.max(purged_until);
         }

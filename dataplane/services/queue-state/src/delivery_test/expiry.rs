@@ -120,6 +120,7 @@ async fn purged_records_are_neither_delivered_again_nor_counted_as_expired() {
         let end = PurgeEnd {
             log_index: 0,
             ordinal: 2,
+            last_arrival: stream.created,
         };
         let ends = [(ShardId::FIRST, end)];
         stream.purge = Some(stream.purge_until(ends, stream.created));

@@ -18,7 +18,7 @@ use crate::log_state::LogState;
 use crate::pod_loop::ReplicaHandle;
 use crate::stored_values::encode_position;
 use crate::types::{LeaderId, Vote};
-use crate::{Journal, ShardSnapshot, recovery};
+use crate::{Journal, ShardSnapshot, recovery, shard_start};
 
 /// Rewinds the log in which `replica` has found `difference`, unless it must keep its records. Returns the answer to the request
 /// of `leader`, which has had no effect.
@@ -116,6 +116,8 @@ impl Suffix {
         let shard = journal.shard();
         let mut set = WriteSet::new();
         Divergence::add_deletion(&mut set, shard);
+        // It may be after the shared entries. The leader sends its own.
+        shard_start::add_deletion(&mut set, shard);
         let snapshot = self.last_shared.and_then(|last| snapshot_at(state, &last));
         let committed = if let (Some(last), Some(snapshot)) = (self.last_shared, snapshot) {
             set.delete_range(Family::Log, LogKey::from(shard, last.position.index + 1));

@@ -85,6 +85,7 @@ impl Replica {
             previous,
             mut entries,
             committed,
+            shard_start,
         } = request;
         let end = end_of(previous) + entries.len() as u64;
         let last = entries.last().map(|entry| entry.position).or(previous);
@@ -125,6 +126,7 @@ impl Replica {
         }
         self.check_confirm(last)?;
         self.agree_through(end)?;
+        self.store_shard_start(shard_start.min(end));
         Ok(Appended::Done)
     }
 

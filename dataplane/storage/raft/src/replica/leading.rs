@@ -175,6 +175,19 @@ impl Replica {
         self.append_own(leader, builder).map(|_| Ok(()))
     }
 
+    /// Moves the [start of the shard](crate::shard_start). A leader appends a blank entry, whose requests carry the start.
+    pub(crate) fn move_shard_start(&mut self, index: u64) -> Result<(), LogError> {
+        if self.store_shard_start(index)
+            && self.members.hosts().len() > 1
+            && let Some(leader) = self.leadership()
+            && self.takes_proposals(leader)
+        {
+            let entry_position = self.state(|state| state.entry_position)?;
+            self.append_own(leader, EntryBuilder::blank(entry_position))?;
+        }
+        Ok(())
+    }
+
     /// Takes no more proposals, so that `target` can get the whole log. Returns the request that makes it campaign.
     pub(crate) fn begin_transfer(&mut self, target: u64) -> Option<Transfer> {
         let from = Vote::for_leader(self.leadership()?);

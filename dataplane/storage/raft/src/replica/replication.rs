@@ -232,6 +232,7 @@ impl Replica {
         let committed = self.raft.raft_log.committed;
         let previous = log.position(previous_end);
         let mut request = messages::append_to_proto(leader, previous, log.position(committed));
+        request.shard_start = self.journal.shard_start();
         if count > 0 {
             log.visit(previous_end, |entry| {
                 messages::add_entry(&mut request, entry);

@@ -74,6 +74,8 @@ pub(crate) struct AppendEntries {
     pub previous: Option<Position>,
     pub entries: Vec<SentEntry>,
     pub committed: Option<Position>,
+    /// See [`crate::shard_start`].
+    pub shard_start: u64,
 }
 
 #[derive(Debug)]
@@ -102,6 +104,7 @@ pub(crate) fn append_to_proto(
         entries: Vec::new(),
         committed: committed.map(position_to_proto),
         created_ms: None,
+        shard_start: 0,
     }
 }
 
@@ -156,6 +159,7 @@ impl AppendEntries {
             previous,
             entries,
             committed: request.committed.map(position_from_proto),
+            shard_start: request.shard_start,
         })
     }
 }

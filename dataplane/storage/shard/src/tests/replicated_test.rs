@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use anabranch_domain::catalog::PurgeEnd;
 use anabranch_domain::shard_state::AppendToken;
 use anabranch_domain::{
     Bootstrap, InitialState, PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp,
@@ -668,36 +669,80 @@ fn a_replica_that_missed_trimmed_entries_gets_the_rest() {
     cluster.wait_for_all(&[left, vec![last]].concat());
 }
 
+/// Purges all records at the replica in `slot` only.
+fn purge_at(cluster: &Cluster, slot: usize) -> PurgeEnd {
+    cluster.run(slot, |shard| async move {
+        let end = shard.high_watermark().await.expect("loaded").into();
+        assert!(shard.purge(end).await.expect("purged"));
+        end
+    })
+}
+
 #[test]
-fn a_replica_that_was_down_during_a_purge_removes_the_same_records_later() {
+fn a_replica_that_was_down_learns_a_purge_from_the_group_before_it_leads() {
     let mut cluster = Cluster::new();
     let purged = ["a", "b"].map(|text| cluster.append(text));
     cluster.wait_for_all(&purged);
-    cluster.stop(2);
-    let end = cluster.run(0, |shard| async move { shard.high_watermark().await });
-    let end_index = end.expect("loaded").end_index;
-    let purge = |cluster: &Cluster, slot| {
-        let trimmed = cluster.run(
-            slot,
-            move |shard| async move { shard.purge(end_index).await },
-        );
-        trimmed.expect("trimmed");
-    };
-    purge(&cluster, 0);
-    purge(&cluster, 1);
-    let later = cluster.append("c");
-    cluster.wait_for_all(std::slice::from_ref(&later));
+    cluster.kill(2);
+    // No put follows, so only the purge can make the log of this replica too short for an election.
+    purge_at(&cluster, 0);
+    cluster.wait_for_all(&[]);
 
+    // The follower has only its disk to tell it.
+    cluster.kill(0);
+    cluster.kill(1);
     cluster.start(2);
-    let begun = Instant::now();
-    while !cluster.read(2).contains(&later) {
-        assert!(begun.elapsed() < TIME_LIMIT, "{}", cluster.describe());
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    purge(&cluster, 2);
-    cluster.stop(0);
+    cluster.start(1);
+    cluster.wait_for_all(&[]);
+    let later = cluster.append("c");
+    cluster.hand_over(1, 2);
     let last = cluster.append("d");
     cluster.wait_for_all(&[later, last]);
+}
+
+#[test]
+fn the_purge_of_a_closed_shard_comes_to_an_end() {
+    let cluster = Cluster::new();
+    let purged = cluster.append("a");
+    cluster.wait_for_all(&[purged]);
+    let ends = cluster.run(0, |shard| async move {
+        shard.close(1, Vec::new()).await.expect("closed");
+        let mut ends = Vec::new();
+        for _ in 0..3 {
+            shard.purge(PurgeEnd::WHOLE_SHARD).await.expect("purged");
+            ends.push(shard.journal().shard_start());
+        }
+        ends
+    });
+    assert_eq!(ends, [ends[0]; 3]);
+    cluster.wait_for_all(&[]);
+}
+
+#[test]
+fn a_purge_spares_the_records_that_take_its_positions_after_a_rollback() {
+    let mut longer = Cluster::new();
+    let mut rolled_back = Cluster::new();
+    rolled_back.append("a");
+    for text in ["a", "b", "c", "d", "e", "f"] {
+        longer.append(text);
+    }
+    let end = purge_at(&longer, 0);
+    for slot in 0..REPLICAS {
+        longer.kill(slot);
+        rolled_back.kill(slot);
+    }
+    rolled_back.clock = ShiftedClock(1);
+    for slot in 0..REPLICAS {
+        rolled_back.start(slot);
+    }
+
+    let later = ["x", "y"].map(|text| rolled_back.append(text));
+    rolled_back.wait_for_all(&[&[(0, "a".to_owned())], &later[..]].concat());
+    for slot in 0..REPLICAS {
+        let purged = rolled_back.run(slot, |shard| async move { shard.purge(end).await });
+        purged.expect("purged");
+    }
+    rolled_back.wait_for_all(&later);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
-use anabranch_domain::catalog::{Account, Change, CreateStream, Shard, Snapshot, Stream};
+use anabranch_domain::catalog::{Account, Change, CreateStream, PurgeEnd, Shard, Snapshot, Stream};
 use anabranch_domain::quota::Limits;
 use anabranch_domain::shard_state::{AppendToken, CallId};
 use anabranch_domain::{
@@ -399,7 +399,7 @@ async fn records_appended_to_a_pod_are_read_once_and_in_order() {
 }
 
 #[tokio::test]
-async fn a_gateway_returns_no_purged_record_from_a_pod_that_still_has_it() {
+async fn a_gateway_reads_past_the_purged_records_of_a_pod_that_still_has_them() {
     let mut cluster = cluster(Limits::unlimited()).await;
     let shard = cluster.shard(0);
     cluster.create(&shard).await;
@@ -412,17 +412,16 @@ async fn a_gateway_returns_no_purged_record_from_a_pod_that_still_has_it() {
     let stream = Arc::make_mut(&mut cluster.stream);
     stream.purge = Some(stream.purge_until([(shard.id, end.into())], stream.created));
 
-    let stale = cluster.read(&shard).await;
-    assert!(matches!(stale, Err(ReadError::Unavailable(_))), "{stale:?}");
-    let limits = ReadLimits {
-        records_max: 10,
-        bytes_max: 1 << 20,
+    assert_eq!(cluster.read(&shard).await.expect("read"), ["c"]);
+
+    // After a rollback of the log, records that arrived later than the purged ones have their positions.
+    let before_all = PurgeEnd {
+        last_arrival: Timestamp::EPOCH,
+        ..end.into()
     };
-    let from = ReadFrom::Ordinal(2);
-    let later = cluster
-        .shards
-        .read(&cluster.stream, &shard, from, limits, Reader::Polling);
-    assert_eq!(later.await.expect("read").len(), 1);
+    let stream = Arc::make_mut(&mut cluster.stream);
+    stream.purge = Some(stream.purge_until([(shard.id, before_all)], stream.created));
+    assert_eq!(cluster.read(&shard).await.expect("read"), ["a", "b", "c"]);
 }
 
 #[tokio::test]

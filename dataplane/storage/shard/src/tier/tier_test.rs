@@ -3,7 +3,9 @@
 use anabranch_backup::{Backup, BackupOptions, Claim, Installation, Resources};
 use anabranch_bucket::{Backend, Faults, Listed, MemoryBackend, Operation, build_chunk};
 use anabranch_domain::backup::{TailReport, TailRequest};
-use anabranch_domain::catalog::{Account, Change, CreateStream, Snapshot, StreamBecameActive};
+use anabranch_domain::catalog::{
+    Account, Change, CreateStream, PurgeEnd, Snapshot, StreamBecameActive,
+};
 use anabranch_domain::quota::Limits;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_domain::{InitialState, ShardId, StreamName, StreamUid, Timestamp};
@@ -438,17 +440,22 @@ async fn records_in_the_bucket_expire_one_by_one_and_do_not_return() {
 #[tokio::test(start_paused = true)]
 async fn a_purge_ends_in_the_bucket_or_on_the_volume_and_outlasts_a_restart() {
     let mut server = Server::tiered().await;
-    for first in [14, 60, 62, 66] {
+    for first in [14, 20, 60, 62, 66] {
         // In the bucket, only a search by time finds the exact entry.
         let from = if first < 60 {
             ReadFrom::Timestamp(arrival(first))
         } else {
             ReadFrom::Ordinal(first)
         };
-        let end_index = server.shard().locate(from).await.expect("found").log_index;
-        assert!(server.shard().purge(end_index).await.expect("trimmed"));
+        let mut end = PurgeEnd::WHOLE_SHARD;
+        if first == 14 {
+            end.last_arrival = arrival(13);
+        } else {
+            end.log_index = server.shard().locate(from).await.expect("found").log_index;
+        }
+        assert!(server.shard().purge(end).await.expect("trimmed"));
         server = server.restarted().await;
-        assert!(!server.shard().purge(end_index).await.expect("loaded"));
+        assert!(!server.shard().purge(end).await.expect("loaded"));
         for from in [
             ReadFrom::Ordinal(1),
             ReadFrom::TrimHorizon,

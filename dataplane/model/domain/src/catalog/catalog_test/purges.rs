@@ -1,15 +1,21 @@
 //! Tests which records a purge covers.
 
+use std::time::Duration;
+
 use crate::backup::RoundSpans;
 use crate::catalog::test_fixture::{Catalog, name, shard};
 use crate::catalog::{ChangeError, Purge, PurgeEnd, PurgeStream, Stream};
 use crate::tiering::ShardEnd;
 use crate::{StreamUid, Timestamp};
 
+/// The arrival of the last purged record.
+const ARRIVAL: Timestamp = Timestamp::from_secs(4_000_000_000);
+
 fn at(ordinal: u64) -> PurgeEnd {
     PurgeEnd {
         log_index: ordinal + 1,
         ordinal,
+        last_arrival: ARRIVAL,
     }
 }
 
@@ -21,6 +27,7 @@ fn purge_of(catalog: &Catalog, records: u64) -> PurgeStream {
     PurgeStream {
         stream: name("s"),
         purge: stream.purge_until(ends, catalog.now),
+        replaces: stream.purge.clone(),
     }
 }
 
@@ -61,8 +68,12 @@ fn a_purge_spares_the_children_that_a_lagging_catalog_did_not_show() {
         }
         let open = seen.shards.values().filter(|it| !it.status.is_closed());
         let purge = seen.purge_until(open.map(|it| (it.id, at(5))), catalog.now);
-        let stream = name("s");
-        catalog.apply(PurgeStream { stream, purge }).unwrap();
+        let change = PurgeStream {
+            stream: name("s"),
+            purge,
+            replaces: None,
+        };
+        catalog.apply(change).unwrap();
 
         catalog.scale("s", 2);
         let stream = catalog.stream("s");
@@ -89,6 +100,28 @@ fn a_purge_that_is_stored_late_brings_no_record_back() {
 }
 
 #[test]
+fn a_purge_after_a_rollback_forgets_the_positions_of_the_longer_log() {
+    let mut catalog = Catalog::with_stream(1);
+    catalog.apply(purge_of(&catalog, 7)).unwrap();
+    catalog.apply(purge_of(&catalog, 3)).unwrap();
+    assert_eq!(ends(&catalog), [Some(at(3))]);
+}
+
+#[test]
+fn a_purge_spares_a_shard_that_was_open_again_after_a_rollback() {
+    let mut catalog = Catalog::with_stream(1);
+    let mut purged = Catalog::with_stream(1);
+    purged.scale("s", 2);
+    let purge = purged.stream("s").purge_until([], purged.now);
+
+    catalog.now = purged.now.plus(Duration::from_hours(1));
+    catalog.scale("s", 2);
+    let end_in = |catalog: &Catalog| purge.end_in(&catalog.stream("s").shards[&shard(0)]);
+    assert_eq!(end_in(&purged), Some(PurgeEnd::WHOLE_SHARD));
+    assert_eq!(end_in(&catalog), None);
+}
+
+#[test]
 fn a_purge_does_not_reach_a_later_stream_of_the_same_name() {
     let mut catalog = Catalog::with_stream(1);
     let mut change = purge_of(&catalog, 3);
@@ -99,17 +132,35 @@ fn a_purge_does_not_reach_a_later_stream_of_the_same_name() {
 
 #[test]
 fn a_purge_keeps_its_stored_form() {
-    let golden = r#"{"stream":"00000000000000000000000000000001","time":9,"nextShard":"shardId-000000000003","ends":[[2,6,5]]}"#;
+    let golden = r#"{"stream":"00000000000000000000000000000001","time":9,"lastArrival":4000000000000,"nextShard":"shardId-000000000003","ends":[[2,6,5]]}"#;
     let ends = [(shard(2), at(5))];
     let time = Timestamp::from_millis(9);
-    let purge = Purge::new(StreamUid::from_bits(1), None, shard(3), ends, time);
+    let purge = Purge::new(StreamUid::from_bits(1), None, shard(3), ends, None, time);
     assert_eq!(serde_json::to_string(&purge).unwrap(), golden);
     assert_eq!(serde_json::from_str::<Purge>(golden).unwrap(), purge);
 }
 
 #[test]
-fn a_restore_point_lacks_purged_records_that_the_leader_still_has() {
-    for (records, start_index, start_ordinal) in [(5, 6, 5), (20, 10, 9)] {
+fn a_purge_without_an_arrival_time_allows_for_the_skew_of_clocks() {
+    let golden = r#"{"stream":"00000000000000000000000000000001","time":9,"nextShard":"shardId-000000000001","ends":[[0,6,5]]}"#;
+    let purge: Purge = serde_json::from_str(golden).unwrap();
+    assert_eq!(serde_json::to_string(&purge).unwrap(), golden);
+    let end = PurgeEnd {
+        last_arrival: Timestamp::from_millis(900_009),
+        ..at(5)
+    };
+    let catalog = Catalog::with_stream(1);
+    let shard = &catalog.stream("s").shards[&shard(0)];
+    assert_eq!(purge.end_in(shard), Some(end));
+}
+
+#[test]
+fn a_restore_point_lacks_purged_records_that_the_leader_still_has_and_no_later_ones() {
+    for (records, last_arrival, start_index, start_ordinal) in [
+        (5, ARRIVAL, 6, 5),
+        (20, ARRIVAL, 10, 9),
+        (20, Timestamp::MAX, 0, 0),
+    ] {
         let mut catalog = Catalog::with_stream(1);
         catalog.apply(purge_of(&catalog, records)).unwrap();
         let stream: &Stream = catalog.stream("s");
@@ -118,6 +169,7 @@ fn a_restore_point_lacks_purged_records_that_the_leader_still_has() {
         let end = ShardEnd {
             end_index: 10,
             next_ordinal: 9,
+            last_arrival,
             ..ShardEnd::default()
         };
         spans.note(&asked, vec![(asked[0].uid, Ok(end))]);

@@ -9,15 +9,18 @@ use crate::{StreamName, Timestamp};
 pub struct PurgeStream {
     pub stream: StreamName,
     pub purge: Purge,
+    /// The purge that the stream had before the shards were asked for their ends.
+    pub replaces: Option<Purge>,
 }
 
 impl PurgeStream {
     pub(super) fn apply(&self, edit: &mut CatalogEdit, _now: Timestamp) -> Result<(), ChangeError> {
         edit.stream_of_uid(&self.stream, self.purge.stream)?;
         let before = edit.serving_stream(&self.stream)?;
-        let earlier = before.purge.as_ref().unwrap_or(&self.purge);
+        // The replaced purge adds no record, and its positions may be those of a log that was rolled back since.
+        let concurrent = (before.purge.as_ref()).filter(|_| before.purge != self.replaces);
         let stream = Stream {
-            purge: Some(self.purge.merge(earlier)),
+            purge: Some(self.purge.merge(concurrent.unwrap_or(&self.purge))),
             ..Stream::clone(before)
         };
         edit.put_stream(stream);

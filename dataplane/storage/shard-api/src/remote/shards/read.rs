@@ -1,6 +1,6 @@
 //! Describes one read, and judges what a replica has returned for it.
 
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::{PurgeEnd, Shard, Stream};
 
 use crate::{ReadBatch, ReadFrom, ReadLimits, ReadMode, Reader, messages, proto as pb};
 
@@ -43,11 +43,10 @@ impl Read<'_> {
         matches!(self.from, ReadFrom::Resume(start) if batch.continues(start))
     }
 
-    /// A replica that was down during a purge has the records until its pod has seen the catalog. The pod serves reads before that.
-    pub(super) fn has_purged_record(&self, batch: &ReadBatch) -> bool {
-        self.stream.purge_end(self.shard).is_some_and(|end| {
-            let first = batch.records().next().and_then(Result::ok);
-            first.is_some_and(|record| record.ordinal < end.ordinal)
-        })
+    /// The purge that covers the first record of `batch`. A replica serves such records until its leader or the catalog tells it.
+    pub(super) fn missed_purge(&self, batch: &ReadBatch) -> Option<PurgeEnd> {
+        let end = self.stream.purge_end(self.shard)?;
+        let first = batch.records().next()?.ok()?;
+        (first.ordinal < end.ordinal && first.arrival <= end.last_arrival).then_some(end)
     }
 }

@@ -1,9 +1,10 @@
 //! Reads from the replica that `replica_choice` names, and chooses again if that replica fails.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_domain::PodName;
-use anabranch_domain::catalog::Shard;
+use anabranch_domain::catalog::{PurgeEnd, Shard};
 use futures_util::FutureExt as _;
 use prost::Message as _;
 use tokio::time::Instant;
@@ -17,7 +18,10 @@ use super::{REPLICATED_TIMEOUT, RemoteShards};
 use crate::pods::Connection;
 use crate::pods::responses::{describe, within};
 use crate::remote::archives::with_serving_pods;
-use crate::{Freshness, ReadBatch, ReadError, ReadFrom, Reader, ReplicaSelector, proto as pb};
+use crate::{
+    Freshness, ReadBatch, ReadError, ReadFrom, Reader, ReplicaSelector, Resume, ShardClient as _,
+    proto as pb,
+};
 
 /// How a request reaches a pod.
 #[derive(Clone, Copy)]
@@ -42,7 +46,29 @@ impl RemoteShards {
             let found = Box::pin(self.past_slow_bucket(read, &batch)).await;
             batch = found.unwrap_or(batch);
         }
-        if read.has_purged_record(&batch) {
+        match read.missed_purge(&batch) {
+            Some(end) => Box::pin(self.past_purge(selector, Read { shard, ..read }, end)).await,
+            None => Ok(batch),
+        }
+    }
+
+    /// Repeats `read` from the first record that the purge with `end` does not cover.
+    async fn past_purge(
+        &self,
+        selector: &mut ReplicaSelector,
+        read: Read<'_>,
+        end: PurgeEnd,
+    ) -> Result<ReadBatch, ReadError> {
+        let later = ReadFrom::Timestamp(end.last_arrival.plus(Duration::from_millis(1)));
+        let later = self.locate(read.stream, read.shard, later).await?;
+        let from = ReadFrom::Resume(later.min(Resume {
+            log_index: end.log_index,
+            ordinal: end.ordinal,
+        }));
+        // The purged records may have used up the read limit of the shard.
+        let read = Read { from, ..read }.admitted();
+        let batch = self.read_at_source(selector, read).await?;
+        if read.missed_purge(&batch).is_some() {
             let text = "the replica has not carried out the purge of the stream yet";
             return Err(ReadError::Unavailable(text.to_owned()));
         }

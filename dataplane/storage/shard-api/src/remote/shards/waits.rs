@@ -77,7 +77,7 @@ impl RemoteShards {
             // Only the leader may skip expired records, unless the subscription has selected its replica.
             let may_skip = !matches!(source, Source::Trusted(_));
             let is_valid = |batch: &ReadBatch| {
-                (may_skip || read.is_continued_by(batch)) && !read.has_purged_record(batch)
+                (may_skip || read.is_continued_by(batch)) && read.missed_purge(batch).is_none()
             };
             if let Ok(pushed) = self.join_wait(wait, read, deadline).await {
                 return pushed.filter(is_valid);

@@ -104,8 +104,8 @@ impl BucketRestore {
         let missing_key = restore::still_missing_key(&self.bucket, &found, &known).await;
         missing.extend(missing_key.context("check the keys of the records")?);
         let mut prepared = Prepared {
-            inventory,
             found,
+            inventory,
             key_file,
             keys,
             missing,

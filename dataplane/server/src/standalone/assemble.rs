@@ -121,14 +121,7 @@ pub(super) async fn assemble_on(
         .open()?
         .map(|bucket| drill::view(bucket, &storage.data_dir))
         .transpose()?;
-    let are_keys_saved =
-        options.backup.recovery_key.is_some() || options.access.encryption_keys.is_some();
-    let has_backup = bucket.is_some() && !drill::is_drill(&storage.data_dir);
-    let keys = Arc::new(if has_backup && !are_keys_saved {
-        keys.refusing(UNSAVED_KEYS)
-    } else {
-        keys
-    });
+    let keys = Arc::new(restorable(keys, bucket.is_some(), options));
     let catalog = LocalCatalog::open(
         Arc::clone(&store),
         Arc::clone(&guarded_clock),
@@ -207,6 +200,18 @@ pub(super) async fn assemble_on(
         sizes: SizeMonitor::register(&metrics)?,
         metrics,
     })
+}
+
+/// Makes `keys` refuse new encryption if the backup could not be restored without the data directory.
+fn restorable(keys: KeyFile, has_bucket: bool, options: &StandaloneOptions) -> KeyFile {
+    let are_keys_saved =
+        options.backup.recovery_key.is_some() || options.access.encryption_keys.is_some();
+    let has_backup = has_bucket && !drill::is_drill(&options.storage.data_dir);
+    if has_backup && !are_keys_saved {
+        keys.refusing(UNSAVED_KEYS)
+    } else {
+        keys
+    }
 }
 
 /// A single server stores all shards of its catalog.

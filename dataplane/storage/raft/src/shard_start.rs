@@ -11,7 +11,7 @@
 //! CatalogKey::Installation("unerased/" ‖ shard uid ‖ "/" ‖ index)   shard uid (16)
 //! ```
 //!
-//! These are not among the Raft values of the shard, because earlier releases refuse an unknown one.
+//! These are not among the Raft values of the shard, because 0.6.0 refuses an unknown one after a rollback.
 
 use std::ops::ControlFlow;
 

@@ -25,6 +25,7 @@ use crate::time_text::{describe_time, time_text};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "From a bucket")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub(super) struct BucketRestoreArgs {
     /// Take the last restore point up to this time (2026-01-31T12:00:00Z), or this long ago (10m) [default: the newest]
     #[arg(long, value_name = "TIME", value_parser = parse_time)]

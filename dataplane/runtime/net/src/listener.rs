@@ -25,9 +25,11 @@ use crate::handler::RequestHandler;
 use crate::head_timeout::HeadTimer;
 use crate::idle_timeout::IdleTimeout;
 use crate::internal_tls::Io;
-use crate::internal_tls::incoming::TLS_HANDSHAKE;
 use crate::tls::TlsFiles;
 use crate::watched_file::WatchedFile;
+
+/// First byte of a TLS handshake. HTTP without TLS starts with a letter.
+pub(crate) const TLS_HANDSHAKE: u8 = 22;
 
 /// Time limit for a client's TLS handshake.
 const TLS_HANDSHAKE_MAX: Duration = Duration::from_secs(10);

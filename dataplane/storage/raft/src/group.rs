@@ -24,7 +24,7 @@ use crate::replica::Replica;
 use crate::running::Running;
 use crate::transport::receive::Receiver;
 use crate::types::Trim;
-use crate::{GroupSettings, Journal, Outcome, archived, divergence, shard_start, sync, trimming};
+use crate::{GroupSettings, Journal, Outcome, archived, divergence, sync, trimming};
 
 /// This process's replica of one shard's Raft group.
 pub struct Group(GroupState);
@@ -113,7 +113,7 @@ impl Group {
     /// Moves the start of the shard forward to `index`, which this replica has applied. A leader also moves that of its followers.
     /// Each replica then trims its own log.
     pub async fn move_shard_start(&self, index: u64) -> Result<(), LogError> {
-        shard_start::move_to(&self.0, index).await
+        trimming::move_shard_start(&self.0, index).await
     }
 
     /// Trims the log through entry `index`, which has expired. This also drops the cold range (older entries in the bucket).

@@ -268,6 +268,18 @@ impl Journal {
         self.with(|state| state.shard_start).unwrap_or(0)
     }
 
+    /// Moves the start of the shard forward to `index`: in memory now, and on disk with `set`.
+    pub(crate) fn move_shard_start(&self, set: &mut WriteSet, index: u64) {
+        self.with_mut(|state| {
+            state.shard_start = state.shard_start.max(index);
+            shard_start::add_write(set, self.shard, state.shard_start);
+            // A new replica that began after the start has never had the entries.
+            if !state.is_joining || state.first_index() < index {
+                shard_start::Unerased::add_write(set, self.shard, index);
+            }
+        });
+    }
+
     /// The entries before [`Self::visible`] that the bucket serves. `None` if there are none, or the log is not loaded.
     pub fn cold_range(&self) -> Option<ColdRange> {
         self.with(|state| state.cold).flatten()

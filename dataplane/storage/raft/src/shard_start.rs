@@ -17,51 +17,12 @@ use std::ops::ControlFlow;
 
 use anabranch_domain::ShardUid;
 use anabranch_store::keys::CatalogKey;
-use anabranch_store::{Family, KeyRange, LogError, Order, Store, StoreError, WriteSet, commit};
-
-use crate::group_state::GroupState;
-use crate::leadership::Leadership;
-use crate::lifecycle::Lifecycle;
-use crate::{Journal, trimming};
+use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet};
 
 const UNERASED: &str = "unerased/";
 
-/// Moves the start forward to `index`, which this replica has applied. A leader also moves that of its followers.
-pub(crate) async fn move_to(group: &GroupState, index: u64) -> Result<(), LogError> {
-    if group.has_peers() && Leadership(group).is_here() {
-        // A replica that fails to lead still moves its own start.
-        let _ = Lifecycle(group).start().await;
-    }
-    let _one_at_a_time = group.lifecycle_lock.lock().await;
-    let journal = &group.journal;
-    if journal.is_destroyed() {
-        return Err(LogError::Destroyed);
-    }
-    // The log may have been read again or rewound since the caller looked at it.
-    if journal.visible().is_none_or(|visible| visible.end < index) {
-        return Err(LogError::Reloading);
-    }
-    if group.replica().is_some() {
-        return trimming::write(group, |replica| replica.move_shard_start(index)).await;
-    }
-    let mut set = WriteSet::new();
-    add_move(journal, &mut set, index);
-    Ok(commit(&**journal.store(), set).await?)
-}
-
-/// Moves the start forward to `index`: in memory now, and on disk with `set`.
-pub(crate) fn add_move(journal: &Journal, set: &mut WriteSet, index: u64) {
-    let shard = journal.shard();
-    journal.with_mut(|state| {
-        state.shard_start = state.shard_start.max(index);
-        let value = state.shard_start.to_be_bytes().to_vec();
-        set.put_critical(Family::Catalog, key(shard), value);
-        // A new replica that began after the start has never had the entries.
-        if !state.is_joining || state.first_index() < index {
-            let key = CatalogKey::Installation(format!("{UNERASED}{shard}/{index}"));
-            set.put_critical(Family::Catalog, key.encode(), shard.to_bytes().to_vec());
-        }
-    });
+pub(crate) fn add_write(set: &mut WriteSet, shard: ShardUid, start: u64) {
+    set.put_critical(Family::Catalog, key(shard), start.to_be_bytes().to_vec());
 }
 
 /// The stored start. A value of another length counts as none. Blocks.
@@ -87,6 +48,11 @@ pub struct Unerased {
 }
 
 impl Unerased {
+    pub(crate) fn add_write(set: &mut WriteSet, shard: ShardUid, start: u64) {
+        let key = CatalogKey::Installation(format!("{UNERASED}{shard}/{start}"));
+        set.put_critical(Family::Catalog, key.encode(), shard.to_bytes().to_vec());
+    }
+
     /// Blocks.
     pub fn read_all(store: &dyn Store) -> Result<Vec<Self>, StoreError> {
         let range = KeyRange::prefix(CatalogKey::Installation(UNERASED.to_owned()).encode());

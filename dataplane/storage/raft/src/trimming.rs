@@ -8,9 +8,34 @@ use anabranch_store::{LogError, WriteSet, commit};
 use crate::bootstrap::FIRST_TERM;
 use crate::group_state::GroupState;
 use crate::leader_history::LeaderHistory;
+use crate::leadership::Leadership;
+use crate::lifecycle::Lifecycle;
 use crate::replica::Replica;
 use crate::types::{LeaderId, Trim};
 use crate::{Journal, log_start};
+
+/// Moves the start of the shard forward to `index`, which this replica has applied. A leader also moves that of its followers.
+pub(crate) async fn move_shard_start(group: &GroupState, index: u64) -> Result<(), LogError> {
+    if group.has_peers() && Leadership(group).is_here() {
+        // A replica that fails to lead still moves its own start.
+        let _ = Lifecycle(group).start().await;
+    }
+    let _one_at_a_time = group.lifecycle_lock.lock().await;
+    let journal = &group.journal;
+    if journal.is_destroyed() {
+        return Err(LogError::Destroyed);
+    }
+    // The log may have been read again or rewound since the caller looked at it.
+    if journal.visible().is_none_or(|visible| visible.end < index) {
+        return Err(LogError::Reloading);
+    }
+    if group.replica().is_some() {
+        return write(group, |replica| replica.move_shard_start(index)).await;
+    }
+    let mut set = WriteSet::new();
+    journal.move_shard_start(&mut set, index);
+    Ok(commit(&**journal.store(), set).await?)
+}
 
 /// Trims the log of `group` through entry `index`.
 pub(crate) async fn trim_through(
@@ -106,7 +131,7 @@ pub(crate) async fn shorten_cold(
 }
 
 /// Changes the running replica, and waits until the change is on disk. The caller holds the lifecycle lock.
-pub(crate) async fn write(
+async fn write(
     group: &GroupState,
     change: impl FnOnce(&mut Replica) -> Result<(), LogError>,
 ) -> Result<(), LogError> {

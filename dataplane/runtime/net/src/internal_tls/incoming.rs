@@ -16,7 +16,7 @@ use tracing::warn;
 use super::{InternalTls, Io, buffered};
 use crate::connection_metrics::ConnectionMetrics;
 use crate::internal_tls::certificates::has_name;
-use crate::listener::accept;
+use crate::listener::{TLS_HANDSHAKE, accept};
 use crate::log_limit::LogLimit;
 
 /// Time limit for a TLS handshake between pods.
@@ -25,8 +25,6 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
 const HANDSHAKES_MAX: usize = 512;
 /// Interval between log lines about refused connections. A refused client retries ten times a second.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
-/// First byte of a TLS handshake. HTTP/2 without TLS starts with `P`.
-pub(crate) const TLS_HANDSHAKE: u8 = 22;
 
 /// A connection that may be served.
 struct Accepted {

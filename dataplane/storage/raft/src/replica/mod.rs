@@ -43,7 +43,7 @@ use crate::pod_loop::{Durability, JoinedWrite, Round};
 use crate::proposal_responder::ProposalResponder;
 use crate::stored_values::{encode_position, encode_vote};
 use crate::types::{LeaderId, Trim, Vote, end_of};
-use crate::{GroupSettings, Journal, Outcome, Peers, shard_start, state_machine};
+use crate::{GroupSettings, Journal, Outcome, Peers, state_machine};
 
 /// How many messages with entries may be in flight to one replica of one shard.
 const MESSAGES_IN_FLIGHT_MAX: usize = 8;
@@ -373,7 +373,7 @@ impl Replica {
         let journal = &self.journal;
         let is_news = index > 0 && index > journal.shard_start();
         if is_news {
-            shard_start::add_move(journal, self.writes.synced(journal), index);
+            journal.move_shard_start(self.writes.synced(journal), index);
         }
         is_news
     }

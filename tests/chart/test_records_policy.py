@@ -36,7 +36,8 @@ class Applied:
 
     def manifest(self, spec: dict) -> str:
         whole = {"shards": 1, **spec} if self.kind == "DataStream" else spec
-        return json.dumps({"apiVersion": "anabranch.dev/v1alpha1", "kind": self.kind, "metadata": {"name": self.name}, "spec": whole})
+        metadata = {"name": self.name}
+        return json.dumps({"apiVersion": "anabranch.dev/v1alpha1", "kind": self.kind, "metadata": metadata, "spec": whole})
 
     def apply(self, spec: dict, *flags: str) -> str:
         return self.request("apply", "--filename=-", *TOOLS[self.tool], *flags, stdin=self.manifest(spec))

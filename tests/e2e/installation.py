@@ -26,7 +26,7 @@ CHART = image.ROOT / "charts" / "anabranch"
 OPERATOR_LOOK_SECONDS = 10
 #: Nobody waits for a minute here until a pool is quiet, or for ten until a pod is given up.
 SHORT_WAITS = ("--set", "placement.rebalanceAfterSeconds=5,placement.replaceAfterSeconds=10")
-#: The arguments of Helm's that an installation starts from. For the chart's own defaults, call `install(cluster, namespace, base=())`.
+#: The arguments of Helm's that an installation starts from. For the chart's own defaults, pass `base=()`.
 LIGHT = ("--values", str(Path(__file__).with_name("light-values.yaml")), *SHORT_WAITS)
 
 

@@ -23,7 +23,7 @@ def trial(cluster: Cluster) -> Iterator[Installation]:
     cluster.kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found", "--wait=false")
 
 
-def test_the_stream_of_the_quick_start_splits_and_the_trial_leaves_nothing(cluster: Cluster, trial: Installation, tmp_path: Path) -> None:
+def test_the_stream_splits_and_the_trial_leaves_nothing(cluster: Cluster, trial: Installation, tmp_path: Path) -> None:
     (tmp_path / "tests").symlink_to(ROOT / "tests")
     kubeconfig = tmp_path / "kubeconfig"
     kubeconfig.write_text(cluster.kubectl("config", "view", "--raw", "--flatten"))
@@ -39,6 +39,7 @@ def test_the_stream_of_the_quick_start_splits_and_the_trial_leaves_nothing(clust
 
     def leftovers() -> list[str]:
         kinds = "clusterroles,clusterrolebindings,validatingadmissionpolicies,validatingadmissionpolicybindings,persistentvolumes"
-        return [line for line in cluster.kubectl("get", kinds).splitlines() if f"/{NAMESPACE}-" in line or f" {NAMESPACE}/" in line]
+        lines = cluster.kubectl("get", kinds).splitlines()
+        return [line for line in lines if f"/{NAMESPACE}-" in line or f" {NAMESPACE}/" in line]
 
     trial.until("nothing is left", lambda: not leftovers())

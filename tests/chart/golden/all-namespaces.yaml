@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -65,8 +65,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -118,8 +118,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -135,6 +135,30 @@ spec:
       app.kubernetes.io/instance: anabranch
       app.kubernetes.io/component: gateway
 ---
+# Source: anabranch/templates/operator/disruption.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+spec:
+  maxUnavailable: 1
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: operator
+---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -142,8 +166,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -160,8 +184,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -177,8 +201,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -191,9 +215,12 @@ kind: Secret
 metadata:
   name: anabranch-token-key
   namespace: kinesis
+  # Consumers hold iterators of the streams that outlive the release, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -213,8 +240,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -229,8 +256,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -247,8 +274,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -261,8 +288,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -280,8 +307,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -308,8 +335,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-operator
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -327,8 +354,8 @@ kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-operator
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -350,8 +377,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -408,8 +435,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -483,8 +510,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -503,8 +530,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -530,8 +557,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -541,6 +568,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
     verbs: [list, patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [deletecollection]
   # Whether the namespace, the release or the operator is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
@@ -563,8 +593,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -586,8 +616,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -609,8 +639,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -632,8 +662,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -655,8 +685,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -680,8 +710,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -705,8 +735,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -728,8 +758,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -757,8 +787,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -813,7 +843,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -832,7 +862,7 @@ spec:
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
-            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
             - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
@@ -860,8 +890,8 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -899,15 +929,15 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -929,9 +959,28 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
       containers:
         - name: operator
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -944,6 +993,7 @@ spec:
             - {name: ANABRANCH_WATCH, value: AllNamespaces}
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
+            - {name: ANABRANCH_FUNCTION_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\"}}"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
             - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
@@ -956,7 +1006,8 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.6.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.7.0"}
+            - {name: ANABRANCH_SHARD_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\",\"memory\":\"256Mi\"}}"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: "http://prometheus.monitoring:9090"}
@@ -978,10 +1029,10 @@ spec:
             failureThreshold: 2
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -993,7 +1044,7 @@ spec:
         - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.6.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.7.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1003,7 +1054,6 @@ spec:
 # metadata: {name: clicks}
 # spec:
 #   shards: 4
-#   replication: {factor: 1}
 #   pool: shared
 # END
 # kubectl wait -n kinesis --for=condition=Ready --timeout=120s datastream/clicks
@@ -1038,8 +1088,6 @@ spec:
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #
-# Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
-#
 ---
 # Source: anabranch/templates/pool.yaml
 apiVersion: anabranch.dev/v1alpha1
@@ -1051,15 +1099,15 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
 spec:
-  minReplicas: 1
+  minReplicas: 3
   maxReplicas: 10
   shardsPerPod: 100
   storage:
@@ -1068,8 +1116,8 @@ spec:
     limits:
       memory: 1Gi
     requests:
-      cpu: 50m
-      memory: 128Mi
+      cpu: 100m
+      memory: 256Mi
   topologySpread: Preferred
 ---
 # Source: anabranch/templates/pool-policy.yaml
@@ -1078,8 +1126,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1120,8 +1168,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1173,11 +1221,11 @@ spec:
       messageExpression: >-
         'the retention was extended outside of this manifest, which would delete the records that are older than '
         + string(variables.hours) + ' hours: write retention: ' + oldObject.spec.retention + ', and lower it in a later change'
-    # Helm 3 applies with a plain patch. Only a client-side apply can state `encryption: null`.
+    # Other managers send whole manifests, in which the field may be forgotten. Only a client-side apply can state `encryption: null`.
     - reason: Forbidden
       expression: >-
         !variables.hasStarted || has(object.spec.encryption) || !has(oldObject.spec.encryption)
-        || (size(variables.applied) == 0 && variables.manager != 'helm')
+        || (size(variables.applied) == 0 && variables.manager in ['anabranch', 'kubectl-edit', 'kubectl-patch'])
         || dyn(object.metadata).?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').contains('"encryption":null')
       message: "spec.encryption is missing, but the stream is encrypted: write its key, or call StopStreamEncryption first"
     # This covers a new object too, because it can adopt the retained records of a deleted one.
@@ -1195,8 +1243,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1271,8 +1319,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1451,8 +1499,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1696,8 +1744,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1719,8 +1767,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1742,8 +1790,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1765,8 +1813,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1782,8 +1830,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1804,8 +1852,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1822,8 +1870,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1855,8 +1903,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1883,8 +1931,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1912,16 +1960,16 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -65,8 +65,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -107,8 +107,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -133,8 +133,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -150,6 +150,30 @@ spec:
       app.kubernetes.io/instance: anabranch
       app.kubernetes.io/component: gateway
 ---
+# Source: anabranch/templates/operator/disruption.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+spec:
+  maxUnavailable: 1
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: operator
+---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -157,8 +181,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -175,8 +199,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -192,8 +216,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -207,8 +231,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -225,8 +249,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -245,9 +269,12 @@ kind: Secret
 metadata:
   name: anabranch-token-key
   namespace: kinesis
+  # Consumers hold iterators of the streams that outlive the release, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -267,8 +294,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -283,8 +310,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -301,8 +328,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -316,8 +343,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -332,8 +359,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -351,8 +378,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -379,8 +406,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -437,8 +464,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -512,8 +539,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -532,8 +559,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -559,8 +586,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -570,6 +597,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
     verbs: [list, patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [deletecollection]
   # Whether the namespace, the release or the operator is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
@@ -592,8 +622,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -615,8 +645,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -646,8 +676,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -669,8 +699,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -692,8 +722,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -715,8 +745,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -740,8 +770,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -765,8 +795,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -788,8 +818,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -811,8 +841,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -840,8 +870,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -896,7 +926,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -916,7 +946,7 @@ spec:
             - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
-            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
             - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
@@ -944,8 +974,8 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -983,15 +1013,15 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -1013,9 +1043,28 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
       containers:
         - name: operator
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1028,6 +1077,7 @@ spec:
             - {name: ANABRANCH_WATCH, value: Namespace}
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
+            - {name: ANABRANCH_FUNCTION_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\"}}"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
             - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
@@ -1040,7 +1090,8 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.6.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.7.0"}
+            - {name: ANABRANCH_SHARD_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\",\"memory\":\"256Mi\"}}"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
@@ -1062,10 +1113,10 @@ spec:
             failureThreshold: 2
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1083,15 +1134,15 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: worker
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -1114,9 +1165,28 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1156,8 +1226,8 @@ spec:
             limits:
               memory: 1Gi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1165,7 +1235,7 @@ spec:
               drop: [ALL]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.6.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.7.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1175,7 +1245,6 @@ spec:
 # metadata: {name: clicks}
 # spec:
 #   shards: 4
-#   replication: {factor: 1}
 #   pool: shared
 # END
 # kubectl wait -n kinesis --for=condition=Ready --timeout=120s datastream/clicks
@@ -1200,8 +1269,6 @@ spec:
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #
-# Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
-#
 ---
 # Source: anabranch/templates/pool.yaml
 apiVersion: anabranch.dev/v1alpha1
@@ -1213,15 +1280,15 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
 spec:
-  minReplicas: 1
+  minReplicas: 3
   maxReplicas: 10
   shardsPerPod: 100
   storage:
@@ -1230,8 +1297,8 @@ spec:
     limits:
       memory: 1Gi
     requests:
-      cpu: 50m
-      memory: 128Mi
+      cpu: 100m
+      memory: 256Mi
   topologySpread: Preferred
 ---
 # Source: anabranch/templates/pool-policy.yaml
@@ -1240,8 +1307,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1282,8 +1349,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1335,11 +1402,11 @@ spec:
       messageExpression: >-
         'the retention was extended outside of this manifest, which would delete the records that are older than '
         + string(variables.hours) + ' hours: write retention: ' + oldObject.spec.retention + ', and lower it in a later change'
-    # Helm 3 applies with a plain patch. Only a client-side apply can state `encryption: null`.
+    # Other managers send whole manifests, in which the field may be forgotten. Only a client-side apply can state `encryption: null`.
     - reason: Forbidden
       expression: >-
         !variables.hasStarted || has(object.spec.encryption) || !has(oldObject.spec.encryption)
-        || (size(variables.applied) == 0 && variables.manager != 'helm')
+        || (size(variables.applied) == 0 && variables.manager in ['anabranch', 'kubectl-edit', 'kubectl-patch'])
         || dyn(object.metadata).?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').contains('"encryption":null')
       message: "spec.encryption is missing, but the stream is encrypted: write its key, or call StopStreamEncryption first"
     # This covers a new object too, because it can adopt the retained records of a deleted one.
@@ -1357,8 +1424,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1433,8 +1500,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1613,8 +1680,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1858,8 +1925,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1881,8 +1948,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1904,8 +1971,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1927,8 +1994,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1944,8 +2011,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1966,8 +2033,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1984,8 +2051,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2017,8 +2084,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2048,8 +2115,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/part-of: anabranch
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: anabranch-0.7.0
 spec:
   # Puts fail until the stream is active, and are retried until the deadline.
   restartPolicy: OnFailure
@@ -2064,7 +2131,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: put
-      image: localhost/anabranch:0.6.0
+      image: localhost/anabranch:0.7.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2076,10 +2143,10 @@ spec:
           valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
         limits:
-          memory: 256Mi
+          memory: 768Mi
         requests:
-          cpu: 10m
-          memory: 64Mi
+          cpu: 100m
+          memory: 128Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -2089,7 +2156,7 @@ spec:
   containers:
     # Exits after it has received a record.
     - name: get
-      image: localhost/anabranch:0.6.0
+      image: localhost/anabranch:0.7.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2101,10 +2168,10 @@ spec:
           valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
         limits:
-          memory: 256Mi
+          memory: 768Mi
         requests:
-          cpu: 10m
-          memory: 64Mi
+          cpu: 100m
+          memory: 128Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -2124,8 +2191,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2153,16 +2220,16 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -2180,8 +2247,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

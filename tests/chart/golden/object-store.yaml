@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -65,8 +65,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -111,8 +111,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -137,8 +137,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -154,6 +154,30 @@ spec:
       app.kubernetes.io/instance: anabranch
       app.kubernetes.io/component: gateway
 ---
+# Source: anabranch/templates/operator/disruption.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: anabranch-operator
+  namespace: kinesis
+  labels:
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: operator
+spec:
+  maxUnavailable: 1
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: anabranch
+      app.kubernetes.io/instance: anabranch
+      app.kubernetes.io/component: operator
+---
 # Source: anabranch/templates/gateway/rbac.yaml
 apiVersion: v1
 kind: ServiceAccount
@@ -161,8 +185,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -180,8 +204,8 @@ metadata:
     example.com/role: backup
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -198,8 +222,8 @@ metadata:
     example.com/role: backup
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -213,8 +237,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -231,8 +255,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -249,9 +273,12 @@ kind: Secret
 metadata:
   name: anabranch-token-key
   namespace: kinesis
+  # Consumers hold iterators of the streams that outlive the release, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -269,8 +296,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -285,8 +312,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -303,8 +330,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -318,8 +345,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -334,8 +361,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -353,8 +380,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -381,8 +408,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -443,8 +470,8 @@ metadata:
   name: anabranch-operator-backup
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -484,8 +511,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -510,8 +537,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -585,8 +612,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -605,8 +632,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -632,8 +659,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -643,6 +670,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
     verbs: [list, patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [deletecollection]
   # Whether the namespace, the release or the operator is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
@@ -665,8 +695,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -692,8 +722,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -723,8 +753,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -746,8 +776,8 @@ metadata:
   name: anabranch-operator-backup
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -771,8 +801,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -794,8 +824,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -817,8 +847,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -840,8 +870,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -865,8 +895,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -890,8 +920,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -913,8 +943,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -936,8 +966,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -965,8 +995,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1021,7 +1051,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1042,7 +1072,7 @@ spec:
             - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: anabranch-credentials}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
-            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Auto}
             - {name: ANABRANCH_INTERNAL_TLS_NAME, value: "shard.anabranch"}
@@ -1070,8 +1100,8 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1109,15 +1139,15 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -1139,9 +1169,28 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: operator
       containers:
         - name: operator
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1154,6 +1203,7 @@ spec:
             - {name: ANABRANCH_WATCH, value: Namespace}
             # Settings of this namespace.
             - {name: ANABRANCH_ACCOUNT_ID, value: "000000000000"}
+            - {name: ANABRANCH_FUNCTION_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\"}}"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
             - {name: ANABRANCH_INTERNAL_TLS_MANAGED, value: "true"}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Auto"}
@@ -1166,7 +1216,8 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.6.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.7.0"}
+            - {name: ANABRANCH_SHARD_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\",\"memory\":\"256Mi\"}}"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
@@ -1180,7 +1231,7 @@ spec:
             - {name: ANABRANCH_OBJECT_STORE_KEYS_SECRET, value: "bucket-keys"}
             - {name: ANABRANCH_OBJECT_STORE_REGION, value: "us-east-1"}
             - {name: ANABRANCH_RECOVERY_KEY, value: "/etc/anabranch/recovery/key"}
-            - {name: ANABRANCH_RESTORE_FACTOR, value: "1"}
+            - {name: ANABRANCH_RESTORE_FACTOR, value: "3"}
             - {name: ANABRANCH_RESTORE_IF_EMPTY, value: "true"}
             - {name: ANABRANCH_RESTORE_POOL, value: "shared"}
             - {name: ANABRANCH_RESTORE_TO, value: "2026-01-31T12:00:00Z"}
@@ -1206,10 +1257,10 @@ spec:
             failureThreshold: 2
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1233,15 +1284,15 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: worker
 spec:
-  replicas: 1
+  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -1264,9 +1315,28 @@ spec:
         fsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: worker
       containers:
         - name: worker
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1306,8 +1376,8 @@ spec:
             limits:
               memory: 1Gi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1315,7 +1385,7 @@ spec:
               drop: [ALL]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.6.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.7.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1325,7 +1395,6 @@ spec:
 # metadata: {name: clicks}
 # spec:
 #   shards: 4
-#   replication: {factor: 1}
 #   pool: shared
 # END
 # kubectl wait -n kinesis --for=condition=Ready --timeout=120s datastream/clicks
@@ -1350,8 +1419,6 @@ spec:
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #
-# Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
-#
 ---
 # Source: anabranch/templates/pool.yaml
 apiVersion: anabranch.dev/v1alpha1
@@ -1363,15 +1430,15 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
 spec:
-  minReplicas: 1
+  minReplicas: 3
   maxReplicas: 10
   shardsPerPod: 100
   storage:
@@ -1380,8 +1447,8 @@ spec:
     limits:
       memory: 1Gi
     requests:
-      cpu: 50m
-      memory: 128Mi
+      cpu: 100m
+      memory: 256Mi
   topologySpread: Preferred
 ---
 # Source: anabranch/templates/pool-policy.yaml
@@ -1390,8 +1457,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1432,8 +1499,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1485,11 +1552,11 @@ spec:
       messageExpression: >-
         'the retention was extended outside of this manifest, which would delete the records that are older than '
         + string(variables.hours) + ' hours: write retention: ' + oldObject.spec.retention + ', and lower it in a later change'
-    # Helm 3 applies with a plain patch. Only a client-side apply can state `encryption: null`.
+    # Other managers send whole manifests, in which the field may be forgotten. Only a client-side apply can state `encryption: null`.
     - reason: Forbidden
       expression: >-
         !variables.hasStarted || has(object.spec.encryption) || !has(oldObject.spec.encryption)
-        || (size(variables.applied) == 0 && variables.manager != 'helm')
+        || (size(variables.applied) == 0 && variables.manager in ['anabranch', 'kubectl-edit', 'kubectl-patch'])
         || dyn(object.metadata).?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').contains('"encryption":null')
       message: "spec.encryption is missing, but the stream is encrypted: write its key, or call StopStreamEncryption first"
     # This covers a new object too, because it can adopt the retained records of a deleted one.
@@ -1507,8 +1574,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1583,8 +1650,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1763,8 +1830,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2011,8 +2078,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2034,8 +2101,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2057,8 +2124,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2080,8 +2147,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2097,8 +2164,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2119,8 +2186,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2137,8 +2204,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2170,8 +2237,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2201,8 +2268,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/part-of: anabranch
-    app.kubernetes.io/version: 0.6.0
-    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: 0.7.0
+    helm.sh/chart: anabranch-0.7.0
 spec:
   # Puts fail until the stream is active, and are retried until the deadline.
   restartPolicy: OnFailure
@@ -2217,7 +2284,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: put
-      image: localhost/anabranch:0.6.0
+      image: localhost/anabranch:0.7.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2229,10 +2296,10 @@ spec:
           valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
         limits:
-          memory: 256Mi
+          memory: 768Mi
         requests:
-          cpu: 10m
-          memory: 64Mi
+          cpu: 100m
+          memory: 128Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -2242,7 +2309,7 @@ spec:
   containers:
     # Exits after it has received a record.
     - name: get
-      image: localhost/anabranch:0.6.0
+      image: localhost/anabranch:0.7.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2254,10 +2321,10 @@ spec:
           valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
         limits:
-          memory: 256Mi
+          memory: 768Mi
         requests:
-          cpu: 10m
-          memory: 64Mi
+          cpu: 100m
+          memory: 128Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -2277,8 +2344,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2306,16 +2373,16 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -2333,8 +2400,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

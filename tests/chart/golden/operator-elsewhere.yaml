@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -65,8 +65,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -105,8 +105,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -129,8 +129,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -146,8 +146,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -160,9 +160,12 @@ kind: Secret
 metadata:
   name: anabranch-token-key
   namespace: kinesis
+  # Consumers hold iterators of the streams that outlive the release, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -179,8 +182,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -188,7 +191,7 @@ metadata:
     app.kubernetes.io/component: installation
 data:
   operator-namespace: anabranch-system
-  shard-image: "localhost/anabranch:0.6.0"
+  shard-image: "localhost/anabranch:0.7.0"
   shard-service-account: anabranch-shard
   image-pull-policy: IfNotPresent
   image-pull-secrets: "registry"
@@ -200,6 +203,8 @@ data:
   network-policies: "true"
   pod-user: "65532"
   pod-listen-address: "::"
+  function-resources: "{\"requests\":{\"cpu\":\"100m\"}}"
+  shard-resources: "{\"requests\":{\"cpu\":\"100m\",\"memory\":\"256Mi\"}}"
   encryption-keys-secret: "record-keys"
   internal-tls-secret: "between-pods"
   internal-tls-mode: Strict
@@ -213,8 +218,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -641,8 +646,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -699,8 +704,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -774,8 +779,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -794,8 +799,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -816,8 +821,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -827,6 +832,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
     verbs: [list, patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [deletecollection]
   # Whether the namespace, the release or the operator is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
@@ -846,8 +854,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -869,8 +877,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -892,8 +900,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -915,8 +923,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -938,8 +946,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -963,8 +971,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -988,8 +996,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1011,8 +1019,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1038,8 +1046,8 @@ metadata:
   name: anabranch-gateway-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1063,8 +1071,8 @@ metadata:
   name: anabranch-shard-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1087,8 +1095,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1109,8 +1117,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1167,7 +1175,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.6.0
+          image: localhost/anabranch:0.7.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1186,7 +1194,7 @@ spec:
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}
-            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "1"}
+            - {name: ANABRANCH_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: ANABRANCH_ENCRYPTION_KEYS, value: /etc/anabranch/keys/encryption-keys.yaml}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: Strict}
@@ -1215,8 +1223,8 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1248,8 +1256,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1320,7 +1328,7 @@ spec:
         - {name: data, emptyDir: {sizeLimit: 20Gi}}
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.6.0 is installed in namespace kinesis with account 111122223333, region eu-west-1.
+# anabranch 0.7.0 is installed in namespace kinesis with account 111122223333, region eu-west-1.
 #
 # 1. Create a stream:
 #
@@ -1330,7 +1338,6 @@ spec:
 # metadata: {name: clicks}
 # spec:
 #   shards: 4
-#   replication: {factor: 1}
 #   pool: shared
 # END
 # kubectl wait -n kinesis --for=condition=Ready --timeout=120s datastream/clicks
@@ -1368,8 +1375,6 @@ spec:
 #
 # Clients connect without TLS. For production, set tls.secretName to a Secret of type kubernetes.io/tls.
 #
-# Streams that are created through the AWS API have 1 replica of each shard, so the loss of a disk loses records. For production, set gateway.defaultReplicationFactor to 3.
-#
 ---
 # Source: anabranch/templates/pool.yaml
 apiVersion: anabranch.dev/v1alpha1
@@ -1381,15 +1386,15 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
 spec:
-  minReplicas: 1
+  minReplicas: 3
   maxReplicas: 10
   shardsPerPod: 100
   storage:
@@ -1398,6 +1403,6 @@ spec:
     limits:
       memory: 1Gi
     requests:
-      cpu: 50m
-      memory: 128Mi
+      cpu: 100m
+      memory: 256Mi
   topologySpread: Preferred

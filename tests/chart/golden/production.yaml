@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -85,8 +85,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -135,8 +135,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -166,8 +166,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -191,8 +191,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -218,8 +218,8 @@ metadata:
   annotations:
     example.com/role: anabranch
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -238,8 +238,8 @@ metadata:
     example.com/role: anabranch
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -257,8 +257,8 @@ metadata:
     example.com/role: anabranch
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -275,8 +275,8 @@ metadata:
   annotations:
     example.com/role: anabranch
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -290,9 +290,12 @@ kind: Secret
 metadata:
   name: anabranch-token-key
   namespace: kinesis
+  # Consumers hold iterators of the streams that outlive the release, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -310,8 +313,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -328,8 +331,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -345,8 +348,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -365,8 +368,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -394,8 +397,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -453,8 +456,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -529,8 +532,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -551,8 +554,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -563,6 +566,9 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
     verbs: [list, patch]
+  - apiGroups: [policy]
+    resources: [poddisruptionbudgets]
+    verbs: [deletecollection]
   # Whether the namespace, the release or the operator is being deleted.
   - apiGroups: [""]
     resources: [namespaces]
@@ -585,8 +591,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -609,8 +615,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -641,8 +647,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -665,8 +671,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -689,8 +695,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -715,8 +721,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -741,8 +747,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -765,8 +771,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -791,8 +797,8 @@ metadata:
   annotations:
     example.com/pool: inner
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -828,8 +834,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -948,8 +954,8 @@ spec:
             limits:
               memory: 512Mi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -984,8 +990,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1057,6 +1063,7 @@ spec:
             - {name: ANABRANCH_ACCOUNT_ID, value: "123456789012"}
             - {name: ANABRANCH_CATCH_UP_RATE, value: "64MiB"}
             - {name: ANABRANCH_ENCRYPTION_KEYS_SECRET, value: "record-keys"}
+            - {name: ANABRANCH_FUNCTION_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\"}}"}
             - {name: ANABRANCH_IMAGE_PULL_POLICY, value: "IfNotPresent"}
             - {name: ANABRANCH_IMAGE_PULL_SECRETS, value: "registry"}
             - {name: ANABRANCH_INTERNAL_TLS_MODE, value: "Permissive"}
@@ -1072,6 +1079,7 @@ spec:
             - {name: ANABRANCH_REGION, value: "eu-central-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
             - {name: ANABRANCH_SHARD_IMAGE, value: "registry.example/anabranch@sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"}
+            - {name: ANABRANCH_SHARD_RESOURCES, value: "{\"requests\":{\"cpu\":\"100m\",\"memory\":\"256Mi\"}}"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_INTERNAL_TLS_DIR, value: /etc/anabranch/internal-tls}
             - {name: ANABRANCH_PROMETHEUS_URL, value: "https://thanos.monitoring.svc:10902/query"}
@@ -1097,10 +1105,10 @@ spec:
             failureThreshold: 2
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1127,8 +1135,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1223,8 +1231,8 @@ spec:
             limits:
               memory: 1Gi
             requests:
-              cpu: 50m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1238,8 +1246,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1263,7 +1271,7 @@ spec:
       stabilizationWindowSeconds: 600
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.6.0 is installed in namespace kinesis with account 123456789012, region eu-central-1.
+# anabranch 0.7.0 is installed in namespace kinesis with account 123456789012, region eu-central-1.
 #
 # 1. Create a stream:
 #
@@ -1273,7 +1281,6 @@ spec:
 # metadata: {name: clicks}
 # spec:
 #   shards: 4
-#   replication: {factor: 3}
 #   pool: shared
 # END
 # kubectl wait -n kinesis --for=condition=Ready --timeout=120s datastream/clicks
@@ -1313,8 +1320,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1342,8 +1349,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1749,8 +1756,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1767,8 +1774,8 @@ spec:
     limits:
       memory: 1Gi
     requests:
-      cpu: 50m
-      memory: 128Mi
+      cpu: 100m
+      memory: 256Mi
   topologySpread: Required
   tolerations:
   - effect: NoSchedule
@@ -1781,8 +1788,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1824,8 +1831,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1878,11 +1885,11 @@ spec:
       messageExpression: >-
         'the retention was extended outside of this manifest, which would delete the records that are older than '
         + string(variables.hours) + ' hours: write retention: ' + oldObject.spec.retention + ', and lower it in a later change'
-    # Helm 3 applies with a plain patch. Only a client-side apply can state `encryption: null`.
+    # Other managers send whole manifests, in which the field may be forgotten. Only a client-side apply can state `encryption: null`.
     - reason: Forbidden
       expression: >-
         !variables.hasStarted || has(object.spec.encryption) || !has(oldObject.spec.encryption)
-        || (size(variables.applied) == 0 && variables.manager != 'helm')
+        || (size(variables.applied) == 0 && variables.manager in ['anabranch', 'kubectl-edit', 'kubectl-patch'])
         || dyn(object.metadata).?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').contains('"encryption":null')
       message: "spec.encryption is missing, but the stream is encrypted: write its key, or call StopStreamEncryption first"
     # This covers a new object too, because it can adopt the retained records of a deleted one.
@@ -1900,8 +1907,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1977,8 +1984,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2158,8 +2165,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2404,8 +2411,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2428,8 +2435,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2452,8 +2459,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2476,8 +2483,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2494,8 +2501,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2517,8 +2524,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2536,8 +2543,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2570,8 +2577,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2599,8 +2606,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.6.0
-    app.kubernetes.io/version: "0.6.0"
+    helm.sh/chart: anabranch-0.7.0
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2641,10 +2648,10 @@ spec:
           args: [apply-crds]
           resources:
             limits:
-              memory: 256Mi
+              memory: 768Mi
             requests:
-              cpu: 10m
-              memory: 64Mi
+              cpu: 100m
+              memory: 128Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

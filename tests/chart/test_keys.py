@@ -45,6 +45,8 @@ def test_upgrades_keep_the_random_keys_of_a_released_chart(kubectl, tmp_path):
     release.helm("install", tmp_path / "charts" / "anabranch", "--skip-crds")
     keys = release.keys()
     assert keys[0]["secretAccessKey"] and keys[1]["key"]
+    # So old a release is stopped before its upgrade.
+    kubectl("delete", "deployments", "--all", release.namespace)
     for step in (("upgrade", CHART, "--reset-then-reuse-values"), ("upgrade", CHART, "--reset-values"), ("rollback", "2")):
         release.helm(*step)
         assert release.keys() == keys, step

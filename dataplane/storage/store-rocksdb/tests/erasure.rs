@@ -72,7 +72,7 @@ fn a_segment_is_erased_again_when_it_has_lost_more_entries() {
     assert!(has_secret(dir.path()));
 
     trim(&store, PURGED, 10);
-    assert_eq!(store.erase(&|| true), Err(StoreError::Closed));
+    assert!(matches!(store.erase(&|| true), Err(StoreError::Closed)));
     store.erase(&|| false).expect("erased");
     assert!(!has_secret(dir.path()));
 }

@@ -289,7 +289,6 @@ export type Pipe = {
   HasLostWorker: boolean;
   Lag: Lag | null;
   BatchDueInSeconds?: number;
-  Rate: string | null;
   RecordsPerSecond: number | null;
   LastError: string | null;
   Blocked: RecordId | null;
@@ -354,7 +353,6 @@ export type QueueStatus = {
   Level: Level;
   Backlog: Backlog | null;
   Allowed: string[];
-  MayDiscard: boolean;
   Role: SiteRole | null;
 };
 
@@ -557,7 +555,7 @@ export type StreamInput = {
 };
 
 export type StreamList = {
-  Version?: string;
+  Version: string;
   Now: number;
   Streams: StreamStatus[];
   UnhealthyPipes: Pipe[];

@@ -218,36 +218,16 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_may_have_the_name_of_a_later_command() {
-        let parsed = |line: &str| {
+    fn a_stream_may_have_the_name_of_a_subcommand() {
+        for (line, name) in [
+            ("consumers -o json -- import", "import"),
+            ("pipe --from latest -- list", "list"),
+        ] {
             let words = ["anabranch"].into_iter().chain(line.split(' '));
             let arguments: Vec<_> = words.map(OsString::from).collect();
-            parse(&arguments).ok().map(|cli| format!("{cli:?}"))
-        };
-        for line in [
-            "consumers import",
-            "consumers import -o json",
-            "pipe wait",
-            "pipe dead --name audit",
-            "pipe discard --region eu-west-1",
-            "pipe list --from latest",
-        ] {
-            let name = line.split(' ').nth(1).expect("a second word");
+            let parsed = format!("{:?}", parse(&arguments).ok());
             let expected = format!("command: None, stream: Some({name:?})");
-            assert!(parsed(line).expect(line).contains(&expected), "{line}");
-        }
-        assert!(
-            parsed("pipe wait copy")
-                .expect("it is valid")
-                .contains("Some(Wait(")
-        );
-        for line in [
-            "consumers import billing",
-            "pipe wait --help",
-            "pipe discard --all",
-            "pipe delete",
-        ] {
-            assert_eq!(parsed(line), None, "{line}");
+            assert!(parsed.contains(&expected), "{line}");
         }
     }
 

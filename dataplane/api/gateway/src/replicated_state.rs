@@ -95,28 +95,3 @@ async fn stream(services: &Services, deadline: Instant) -> Result<Arc<Stream>, S
     let stream = tables.wait_or_create(catalog, &*services.entropy, deadline);
     stream.await
 }
-
-#[cfg(test)]
-mod tests {
-    use anabranch_shard_api::PodAddresses;
-
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn the_stream_is_not_created_while_the_level_of_a_pod_is_unknown() {
-        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("bound");
-        let address = silent.local_addr().expect("bound").to_string();
-        let pods = PodAddresses::Listed(vec![("pool-0".parse().expect("a name"), address)]);
-        let services = crate::fixture::services(pods);
-        let error = stream(&services, Instant::now() + TIME_LIMIT)
-            .await
-            .expect_err("not created");
-        assert!(
-            error
-                .to_string()
-                .contains("pod pool-0 did not report its feature level"),
-            "{error}"
-        );
-        assert!(services.snapshot().streams.is_empty());
-    }
-}

@@ -143,9 +143,9 @@ fn only_changes_on_the_wire_break() {
             None,
         ),
         (
-            "bytes disk_uid = 1;",
-            "bytes disk_uid = 99;",
-            Some("DescribeResponse.disk_uid"),
+            "repeated Shard shards = 3;",
+            "repeated Shard shards = 99;",
+            Some("DescribeResponse.shards"),
         ),
         (
             "fixed64 uid_high = 1;",

@@ -434,7 +434,7 @@ async fn the_log_of_a_lost_shard_has_no_leader_and_ends_without_a_time() {
     until_ok(async || logs.create_without_majority(target, &disk(0)).await).await;
     let initial = InitialState::of(&shard);
     let handle = || cluster.pods[0].shard(shard.uid, initial);
-    assert!(handle().check_leading().is_err());
+    assert!(handle().confirm_current().await.is_err());
 
     let volumes = RemoteVolumes::new(ShardPods::new(cluster.addresses.clone()));
     let stored = volumes.stored_logs(&pod(0)).await.expect("listed");

@@ -15,8 +15,8 @@ from harness.server import Server, binary
 from releases import interface
 from releases.interface import LAST, run
 
-#: Fields of the status that 0.7.0 has removed. `Allowed` and `RecordsPerSecond` have their content.
-REMOVED_FIELDS = {"MayDiscard", "Rate"}
+#: Fields that 0.7.0 has removed. `Allowed`, `RecordsPerSecond` and `synced` have their content.
+REMOVED_FIELDS = {"MayDiscard", "Rate", "fdatasync4KibMs", "fdatasync512KibMs"}
 #: Flags whose default 0.7.0 has raised from 1 to 3.
 RAISED_DEFAULTS = {"--default-replication-factor", "--restore-factor"}
 

@@ -261,7 +261,8 @@ def test_a_restore_does_not_wait_for_a_server_whose_points_are_rare(site):
     server.extra_args[server.extra_args.index("--backup-interval") + 1] = "1h"
     server.start()
     k.eventually(lambda: site.objects("points"), what="the only point")
-    assert "still writes" in site.run("restore", site.url, "--data-dir", site.scratch / "restored", code=1).stderr
+    error = site.run("restore", site.url, "--data-dir", site.scratch / "restored", code=1).stderr
+    assert "more seconds to tell whether it has stopped" in error and "--take-over" in error
 
 
 @pytest.mark.parametrize("point", ["restore-after-claim", "store-commit-before-sync", "restore-while-moving"])

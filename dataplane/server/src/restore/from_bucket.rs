@@ -70,8 +70,8 @@ impl BucketRestore {
         let owner = watching.context("read the restore point")?;
         let prepared = self.prepare().await?;
         match owner.require_stopped().await {
-            Err(error @ BackupError::InUse { .. }) => bail!(
-                "{error}: add --read-only to try the backup beside it. To replace it, stop it first, or add --take-over"
+            Err(error) if error.may_be_in_use() => bail!(
+                "{error}: add --read-only to try the backup beside it. To replace it, try again when it has stopped, or add --take-over"
             ),
             stopped => stopped.context("look for new restore points")?,
         }

@@ -37,6 +37,10 @@ pub enum BackupError {
     ClaimVanished { url: String, claim: Claim },
     #[error("{owner} still writes its backup to {url}, and a restore would stop it for good")]
     InUse { url: String, owner: String },
+    #[error(
+        "the owner of {url} writes restore points so seldom that it takes {wait_secs} more seconds to tell whether it has stopped"
+    )]
+    NotOverdue { url: String, wait_secs: u64 },
     #[error("{url} has no restore point")]
     NoPoint { url: String },
     #[error("the oldest restore point is later than that time: `anabranch backup status` shows it")]
@@ -59,6 +63,11 @@ impl BackupError {
     /// Whether the installation must stop accepting records.
     pub const fn is_final(&self) -> bool {
         matches!(self, Self::Superseded { .. } | Self::Outdated { .. })
+    }
+
+    /// Whether the owner of the prefix is not known to have stopped.
+    pub const fn may_be_in_use(&self) -> bool {
+        matches!(self, Self::InUse { .. } | Self::NotOverdue { .. })
     }
 
     /// Whether an object is lost, so that a retry does not help.

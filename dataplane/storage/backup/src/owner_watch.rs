@@ -38,8 +38,8 @@ pub struct OwnerWatch<'a> {
 enum Plan {
     /// The owner has stopped, unless it writes a point within this time.
     Watch(Duration),
-    /// The owner writes points too seldom to wait for one, and has not missed any yet.
-    Refuse,
+    /// The owner writes points too seldom to wait for one. A watch can decide after this time.
+    Refuse(Duration),
 }
 
 impl<'a> OwnerWatch<'a> {
@@ -61,22 +61,26 @@ impl<'a> OwnerWatch<'a> {
         })
     }
 
-    /// Fails with [`BackupError::InUse`] if the owner still writes points.
+    /// Fails with an error that [`BackupError::may_be_in_use`] if the owner still writes points, or has not missed any yet.
     pub async fn require_stopped(self) -> Result<(), BackupError> {
+        let time = match self.plan {
+            Plan::Watch(time) => time,
+            Plan::Refuse(wait) => {
+                return Err(BackupError::NotOverdue {
+                    url: self.bucket.url().to_string(),
+                    wait_secs: wait.as_secs() + 1,
+                });
+            }
+        };
         loop {
-            let later = list_points_after(self.bucket, self.newest).await?;
-            let writer = match self.plan {
-                Plan::Watch(_) => later.last().copied(),
-                Plan::Refuse => self.newest,
-            };
-            if let Some(point) = writer {
+            if let Some(point) = list_points_after(self.bucket, self.newest).await?.last() {
                 let owner = owners::read(self.bucket, point.claim).await;
                 return Err(BackupError::InUse {
                     url: self.bucket.url().to_string(),
                     owner: owner.map_or_else(|_| point.claim.to_string(), |owner| owner.name),
                 });
             }
-            if matches!(self.plan, Plan::Watch(time) if self.started.elapsed() >= time) {
+            if self.started.elapsed() >= time {
                 return Ok(());
             }
             sleep(POLL_INTERVAL).await;
@@ -92,7 +96,7 @@ impl Plan {
         if age > silence + CLOCK_ERROR_MAX {
             Self::Watch(Duration::ZERO)
         } else if silence > WATCH_MAX && age + WATCH_MAX < silence {
-            Self::Refuse
+            Self::Refuse(silence.saturating_sub(age + WATCH_MAX))
         } else {
             Self::Watch(silence.min(WATCH_MAX))
         }
@@ -131,8 +135,8 @@ mod tests {
             (10, 0, watch(22)),
             (10, 600, watch(22)),
             (10, 3_600, watch(0)),
-            (300, 0, Plan::Refuse),
-            (300, 500, Plan::Refuse),
+            (300, 0, Plan::Refuse(Duration::from_secs(557))),
+            (300, 500, Plan::Refuse(Duration::from_secs(57))),
             (300, 600, watch(45)),
             (300, 3_600, watch(0)),
         ] {

@@ -175,6 +175,23 @@ def test_an_outdated_copy_of_the_data_directory_does_not_start(site, is_restored
     assert read(site.recover()) == [b"old", b"newer"]
 
 
+@pytest.mark.parametrize("is_restored", [False, True])
+def test_a_fresh_snapshot_leaves_a_running_server_its_bucket(site, is_restored):
+    original = site.new_server()
+    original.extra_args[original.extra_args.index("--backup-interval") + 1] = "8s"
+    kinesis = k.client(original.start())
+    k.eventually(lambda: site.objects("points"), what="the first point")
+    original.process.send_signal(signal.SIGSTOP)
+    copy = shutil.copytree(original.data_dir, site.scratch / "copy")
+    original.process.send_signal(signal.SIGCONT)
+    if is_restored:
+        site.run("restore", copy, "--data-dir", copy := site.scratch / "restored")
+    with pytest.raises(RuntimeError, match="(is a copy, and .* still writes|must be an old copy).*create the folder drill"):
+        site.new_server(data_dir=copy).start()
+    kinesis.list_streams()
+    assert original.stop() == 0
+
+
 def test_an_outdated_copy_remembers_that_while_the_bucket_cannot_be_read(site):
     kinesis = site.start()
     put(kinesis, b"old")

@@ -19,5 +19,5 @@ pub(crate) use copy::{check_target, copy};
 pub(crate) use from_bucket::{BucketRestore, Prepared};
 pub(crate) use marker::Marker;
 pub(crate) use origin::mark_stopped;
-pub(crate) use replacement::Replacement;
+pub(crate) use replacement::{Replacement, may_have_running_original};
 pub(crate) use stored_claim::{StoredClaim, owner_name};

@@ -68,6 +68,11 @@ pub(super) fn origin(directory: &Path) -> Origin {
     Origin::Copy { id }
 }
 
+/// Whether the directory is a copy of one whose server had not stopped.
+pub(super) fn is_snapshot(directory: &Path) -> bool {
+    Stamp::read(directory).is_some_and(|stamp| stamp.is_copy() && stamp.stopped_in.is_none())
+}
+
 /// Call it before the first request.
 pub(super) fn mark_started(directory: &Path) {
     mark(directory, "");

@@ -14,6 +14,12 @@ use tracing::{info, warn};
 use super::Marker;
 use super::origin::{self, Origin};
 
+/// Whether this is the first start on a copy whose original may still run.
+pub(crate) fn may_have_running_original(directory: &Path) -> anyhow::Result<bool> {
+    let is_restored = Marker::read(directory)?.is_some_and(|marker| !marker.is_replaced);
+    Ok(is_restored || origin::is_snapshot(directory))
+}
+
 /// The parts of a starting server that the replacement of its shards needs.
 pub(crate) struct Replacement<'a> {
     pub(crate) directory: &'a Path,

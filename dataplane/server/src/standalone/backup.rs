@@ -9,13 +9,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anabranch_backup::{
-    Backup, BackupError, BackupMetrics, BackupOptions, Claim, Installation, Resources, Secrets,
+    Backup, BackupError, BackupMetrics, BackupOptions, Claim, Installation, OwnerWatch, Resources,
+    Secrets,
 };
+use anabranch_bucket::Bucket;
 use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_catalog::{BackupReport, LocalStatus};
 use anabranch_domain::backup::{BackupStatus, TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{InitialState, ShardUid, StreamUid};
+use anabranch_domain::{InitialState, ShardUid, StreamUid, Timestamp};
 use anabranch_gateway::{CredentialsFile, Services};
 use anabranch_process::Clock;
 use anabranch_shard::{ShardRegistry, Tiering, upload_tail};
@@ -24,12 +26,12 @@ use anyhow::{anyhow, bail, ensure};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::StandaloneOptions;
 use super::assemble::Components;
 use crate::options::read_recovery_key;
-use crate::restore::{StoredClaim, drill, owner_name};
+use crate::restore::{StoredClaim, drill, may_have_running_original, owner_name};
 use crate::shards::warn_of_local_bucket;
 use crate::time_text::time_text;
 
@@ -39,6 +41,8 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
 const ACCEPT_LOSS: &str = "accept-loss";
 /// A file in the data directory. It confirms that the server runs without its former bucket on purpose.
 const NO_BACKUP: &str = "no-backup";
+/// The advice for a server that must not use its bucket any more.
+const LAST_RECORDS: &str = "To read the records of this data directory, create the folder drill in it, and start the server again";
 /// Why uploads are paused.
 const UNVERIFIED: &str = "this server is not known to own the prefix";
 
@@ -92,6 +96,22 @@ fn check_keys_are_saved(services: &Services) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Fails while the original of a copied data directory may write to `bucket`, because the first point of the copy would stop it.
+async fn check_original_has_stopped(bucket: &Bucket, now: Timestamp) -> anyhow::Result<()> {
+    info!("checking that the original of this copy has stopped");
+    let stopped = match timeout(CLAIM_TIMEOUT, OwnerWatch::begin(bucket, now)).await {
+        Ok(Ok(owner)) => owner.require_stopped().await,
+        // Once the bucket can be read, the later points of a running original stop the copy.
+        Ok(Err(_)) | Err(_) => Ok(()),
+    };
+    match stopped {
+        Err(error) if error.may_be_in_use() => {
+            bail!("this data directory is a copy, and {error}. {LAST_RECORDS}")
+        }
+        _ => Ok(()),
+    }
+}
+
 impl ServerBackup {
     /// `None` without a bucket, and in a drill. Fails if this server must not run. Call it before anything uploads.
     pub(super) async fn open(
@@ -107,7 +127,7 @@ impl ServerBackup {
 
         let earlier = StoredClaim::read(&*components.shards.store)?;
         if let Some(reason) = earlier.as_ref().and_then(|claim| claim.superseded.as_ref()) {
-            bail!("{reason}");
+            bail!("{reason}. {LAST_RECORDS}");
         }
         let confirmation = directory.join(NO_BACKUP);
         let Some(tier) = shards.tier() else {
@@ -140,6 +160,9 @@ impl ServerBackup {
             tier.bucket()
                 .backend()
                 .expect_claim(&stored.claim.to_string());
+            if may_have_running_original(directory)? {
+                check_original_has_stopped(tier.bucket(), components.services.now()).await?;
+            }
         } else {
             warn_of_local_bucket(tier.bucket(), directory).await;
         }
@@ -296,6 +319,7 @@ impl Server {
             if let Err(error) = stored.write(&**self.shards.store()).await {
                 warn!(%error, "failed to store why the server must not start");
             }
+            return anyhow!("{error}. {LAST_RECORDS}");
         }
         error.into()
     }

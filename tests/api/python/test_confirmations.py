@@ -81,6 +81,16 @@ def test_a_retained_stream_is_not_deleted_with_its_manifest(server):
     assert "kept" not in k.client(server).list_streams()["StreamNames"]
 
 
+def test_the_policy_of_a_file_outlasts_a_start_without_the_manifest_directory(tmp_path):
+    (tmp_path / "streams.yaml").write_text(manifest("DataStream", "kept") + manifest("DataStream", "gone", deletionPolicy="Delete"))
+    with Server("--manifests", str(tmp_path)) as server:
+        server.extra_args = []
+        server.restart()
+        assert "is Retain" in run(server, "delete", "-f", "-", text=manifest("DataStream", "kept"), code=1).stderr
+        run(server, "delete", "-f", "-", text=manifest("DataStream", "gone"))
+        assert k.client(server).list_streams()["StreamNames"] == ["kept"]
+
+
 def test_a_benchmark_deletes_only_a_stream_that_it_has_created(server):
     run(server, "streams", "create", "earlier")
     for stream in ("earlier", "own"):

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use anabranch_access::{InvalidPolicy, ResourcePolicy};
 use anabranch_crds::DesiredStream;
+use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_domain::catalog::{Change, Snapshot, Stream, StreamStatus, Tags, check_tag};
 use anabranch_domain::{KeyId, StreamName};
 use anabranch_process::Entropy;
 use anabranch_shard_api::KeyFile;
 use tracing::{info, warn};
 
+use super::settings::StreamSettings;
 use super::{consequences, plan};
 use crate::manifests::plan::PlanError;
 use crate::{Catalog, CatalogError};
@@ -124,8 +126,12 @@ async fn apply_stream(applier: &Applier<'_>, desired: &DesiredStream) -> Result<
 
         let mut kept = consequences::kept_values(desired, stream);
         let mut changes = Vec::new();
-        // The settings of a file are not stored, so that they end with its removal.
-        for change in plan::changes(desired, stream, None).map_err(invalid)? {
+        // The other settings of a file are not stored, so that they end with its removal.
+        let stored = StreamSettings {
+            is_retained: desired.deletion_policy == DeletionPolicy::Retain,
+            ..StreamSettings::default()
+        };
+        for change in plan::changes(desired, stream, stored.encode()).map_err(invalid)? {
             // A rejection would keep the server from starting, so only the change is left out.
             match consequences::omission(desired, &change) {
                 Some(advice) => kept.push(advice.to_owned()),

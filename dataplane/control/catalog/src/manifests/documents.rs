@@ -211,7 +211,7 @@ impl Document {
         stream: Option<&Stream>,
         origin: &Origin,
     ) -> bool {
-        // The settings of a file in the manifest directory are not stored.
+        // A file in the manifest directory stores its policy when the server starts.
         if origin.is_in_cluster() || origin.file.is_some() {
             false
         } else if self.placement.contains_key(DELETION_POLICY) {

@@ -15,7 +15,7 @@ pub struct StreamSettings {
     pub shard_limits: ShardLimits,
     pub durability: Durability,
     pub local_retention_secs: Option<u64>,
-    /// Whether a manifest has stated `deletionPolicy: Retain` on a single server. A cluster has that in the stream's placement.
+    /// Whether a manifest has set `deletionPolicy: Retain` on a single server. A cluster has that in the stream's placement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_retained: bool,
 }

@@ -1,6 +1,7 @@
 //! The question that a command asks on a terminal before it destroys something.
 
-use std::io::{self, IsTerminal as _};
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, IsTerminal as _};
 
 use anabranch_client::command::{Failure, print_message};
 use anyhow::anyhow;
@@ -15,7 +16,7 @@ pub(crate) struct Confirmation {
 
 impl Confirmation {
     pub(crate) fn is_needed(&self) -> bool {
-        !self.yes && io::stdin().is_terminal()
+        !self.yes && (io::stdin().is_terminal() || terminal_beside_input().is_some())
     }
 
     /// Fails if a confirmation is needed, and the user does not give it.
@@ -27,11 +28,20 @@ impl Confirmation {
     }
 }
 
+/// The user's terminal, if the standard input is something else, as in `cat FILE | anabranch delete -f -`.
+fn terminal_beside_input() -> Option<File> {
+    let is_redirected = !io::stdin().is_terminal() && io::stderr().is_terminal();
+    is_redirected.then(|| File::open("/dev/tty").ok())?
+}
+
 /// Whether the user answers with yes.
 pub(crate) fn ask(question: &str) -> io::Result<bool> {
     print_message(&format!("{question} [y/N]"));
     let mut answer = String::new();
-    io::stdin().read_line(&mut answer)?;
+    match terminal_beside_input() {
+        Some(terminal) => BufReader::new(terminal).read_line(&mut answer)?,
+        None => io::stdin().read_line(&mut answer)?,
+    };
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 

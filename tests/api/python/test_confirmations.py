@@ -63,6 +63,19 @@ def test_a_command_that_destroys_something_asks_on_a_terminal(server, tmp_path, 
     assert objects(server) != before
 
 
+@pytest.mark.parametrize(("reply", "code"), [("no", 1), ("y", 0)])
+def test_a_command_asks_on_the_terminal_although_its_manifest_comes_from_a_pipe(server, reply, code):
+    name = k.unique_name("piped").lower()
+    run(server, "streams", "create", name)
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal, "rb") as stdin:
+        keys.write(f"{reply}\n".encode())
+        env = {"ANABRANCH_ENDPOINT": server.endpoint, "ANABRANCH_DATA_DIR": os.fspath(server.data_dir)}
+        shell = ["setsid", "--ctty", "--wait", "sh", "-c", 'echo "$1" | "$0" delete -f -', binary(), manifest("DataStream", name)]
+        assert subprocess.run(shell, stdin=stdin, stderr=stdin, env=env, timeout=60).returncode == code
+    assert (name in k.client(server).list_streams()["StreamNames"]) == (reply == "no")
+
+
 def test_a_retained_stream_is_not_deleted_with_its_manifest(server):
     def send(verb: str, code: int = 0, **spec: str) -> str:
         return run(server, verb, "-f", "-", text=manifest("DataStream", "kept", **spec), code=code).stderr

@@ -95,7 +95,8 @@ def test_a_retained_stream_is_not_deleted_with_its_manifest(server):
 
 
 def test_the_policy_of_a_file_outlasts_a_start_without_the_manifest_directory(tmp_path):
-    (tmp_path / "streams.yaml").write_text(manifest("DataStream", "kept") + manifest("DataStream", "gone", deletionPolicy="Delete"))
+    streams = manifest("DataStream", "kept") + manifest("DataStream", "gone", deletionPolicy="Delete")
+    (tmp_path / "streams.yaml").write_text(streams)
     with Server("--manifests", str(tmp_path)) as server:
         server.extra_args = []
         server.restart()

@@ -128,6 +128,7 @@ def full_disk() -> Error:
 
 # These need a saturated machine or a cluster, so they are only compared with the sources.
 NOT_PROVOKED = [
+    Error("ResourceNotFoundException", "has lost all its records"),
     Error("ProvisionedThroughputExceededException", "Rate exceeded: the server is overloaded"),
     Error("ServiceUnavailable", "The stream catalog is temporarily unavailable"),
 ]

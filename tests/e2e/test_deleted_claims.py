@@ -71,7 +71,8 @@ def delete_the_claims_and_roll_out(site: Installation) -> None:
     finally:
         site.cluster.kubectl("uncordon", *nodes)
     site.until("the volumes are replaced", lambda: not deleted & set(claims(site).values()), 400)
-    site.until_pods("shared", len(PODS), 300)
+    # A spare pod stays if the scheduler has put two of the new volumes into one zone.
+    site.until("the moves have ended", lambda: site.pool_condition("shared", "Progressing")["status"] == "False", 300)
     until_healthy(site)
 
 

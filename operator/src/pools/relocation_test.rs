@@ -54,6 +54,8 @@ struct Model {
     volumes: BTreeMap<PodName, Volume>,
     deleted_claims: usize,
     zones: u32,
+    /// Pods that the scheduler puts into the first zone instead of their own.
+    misplaced: &'static [u32],
     /// Pods from this ordinal on find no node.
     pods_max: u32,
 }
@@ -80,6 +82,7 @@ impl Model {
             volumes: BTreeMap::new(),
             deleted_claims: 0,
             zones: 0,
+            misplaced: &[],
             pods_max: u32::MAX,
         }
     }
@@ -141,6 +144,7 @@ impl Model {
                 zone: ordinal
                     .checked_rem(self.zones)
                     .filter(|_| is_up)
+                    .map(|zone| zone * u32::from(!self.misplaced.contains(&ordinal)))
                     .map(|zone| zone.to_string()),
                 may_have_logs: self.has_logs(&pod),
                 volume: self.volumes.get(&pod).copied(),
@@ -382,6 +386,33 @@ fn the_volumes_of_deleted_claims_are_emptied_and_replaced() {
         assert_eq!(last.replacement.progress, None, "{deleted:?}");
         assert_eq!((last.pods, model.deleted_claims), (3, deleted.len()));
     }
+}
+
+#[test]
+fn more_spare_pods_start_if_the_first_ones_miss_a_zone() {
+    for is_class_changed in [false, true] {
+        let mut model = Model::new(3, shards(&[3, 3, 3, 1], "p", 3));
+        model.zones = 3;
+        model.misplaced = &[3, 4, 5];
+        if is_class_changed {
+            model.set_class("fast");
+        } else {
+            (0..3).for_each(|ordinal| model.delete_claim(ordinal));
+        }
+        let last = model.settle();
+        assert_eq!(last.replacement.progress, None);
+        assert_eq!((last.pods, model.deleted_claims), (3, 3));
+    }
+}
+
+#[test]
+fn the_search_for_a_zone_ends_after_one_more_step() {
+    let mut model = Model::new(3, shards(&[3], "p", 3));
+    model.zones = 3;
+    model.misplaced = &[3, 4, 5, 6, 7, 8, 9, 10, 11];
+    model.delete_claim(2);
+    let last = model.settle();
+    assert_eq!((last.pods, last.replacement.endangered.len()), (9, 1));
 }
 
 #[test]

@@ -22,7 +22,9 @@ use kube::ResourceExt as _;
 
 use super::claims::{has_volume, pod_of_claim, shard_pod_of};
 use super::observe::ObservedPool;
-use super::placement::{Candidate, PodHealth, PodRole, Pool, ShardStage, growth_step};
+use super::placement::{
+    Candidate, PodHealth, PodRole, Pool, ShardStage, growth_step, pods_to_cover_zones,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Replacement {
@@ -126,17 +128,15 @@ fn is_empty(observed: &ObservedPool, candidate: &Candidate) -> bool {
 /// Plans the next step of the replacement, and sets the role of each candidate of `pool`.
 pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Replacement {
     let current_pods = observed.current_pods();
-    let step = growth_step(pool) as usize;
-    let candidates = &mut pool.candidates;
     let class = desired_class(observed);
     let mut plan = Replacement::default();
     let mut outdated = Vec::new();
-    let mut last_with_logs = None;
+    let mut with_logs = Vec::new();
     let marked: HashMap<_, _> = (observed.claims.iter())
         .filter(|claim| is_outdated(claim, class) || is_deleted(claim))
         .filter_map(|claim| Some((shard_pod_of(claim)?, claim)))
         .collect();
-    for (index, candidate) in candidates.iter_mut().enumerate() {
+    for (index, candidate) in pool.candidates.iter_mut().enumerate() {
         let Some(&claim) = marked.get(&candidate.pod) else {
             continue;
         };
@@ -162,7 +162,7 @@ pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Repl
         if !is_unbound && candidate.health != PodHealth::Lost && index < current_pods as usize {
             outdated.push(index);
             if !is_empty(observed, candidate) {
-                last_with_logs = Some(index);
+                with_logs.push(index);
                 if is_deleted(claim) {
                     plan.endangered.push(candidate.pod.clone());
                 }
@@ -170,9 +170,8 @@ pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Repl
         }
     }
 
-    if let Some(last) = last_with_logs {
-        plan.pods = pods_with_spares(observed, candidates, last, plan.endangered.len(), step);
-    }
+    plan.pods = pods_with_spares(observed, pool, &with_logs, plan.endangered.len());
+    let candidates = &mut pool.candidates;
     if observed.set.is_none() || is_class_changed(observed) {
         // The new claim would get the old class.
         plan.discarded.clear();
@@ -215,15 +214,19 @@ pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Repl
     plan
 }
 
-/// The size at which the pool has spare pods after `last`, the last pod to empty: one for each `endangered` pod, and whole
-/// `step`s, which keep the zones even.
+/// The size at which the pool has spare pods after those that are `emptied`: one for each `endangered` pod, and whole steps of
+/// growth, which keep the zones even.
 fn pods_with_spares(
     observed: &ObservedPool,
-    candidates: &[Candidate],
-    last: usize,
+    pool: &Pool,
+    emptied: &[usize],
     endangered: usize,
-    step: usize,
 ) -> u32 {
+    let Some(&last) = emptied.last() else {
+        return 0;
+    };
+    let candidates = &pool.candidates;
+    let step = growth_step(pool) as usize;
     let is_usable = |candidate: &&Candidate| candidate.health != PodHealth::Lost;
     let mut taken = candidates[..=last].iter().filter(is_usable).count();
     if endangered > 0 {
@@ -234,7 +237,15 @@ fn pods_with_spares(
     }
     let spares = endangered.max(1).next_multiple_of(step);
     let pods = candidates.iter().filter(is_usable).take(taken + spares);
-    pods.last().map_or(0, |spare| spare.pod.ordinal() + 1)
+    let even = pods.last().map_or(0, |spare| spare.pod.ordinal() + 1);
+    if step == 1 {
+        return even;
+    }
+
+    // A replica can only move within its zone, and the scheduler may have put no spare pod there. One more step is tried.
+    let covering = pods_to_cover_zones(pool, observed.current_pods() as usize, emptied);
+    let covering = u32::try_from(covering).unwrap_or(u32::MAX);
+    covering.clamp(even, even + growth_step(pool))
 }
 
 fn describe_step(observed: &ObservedPool, leaving: &Candidate) -> String {

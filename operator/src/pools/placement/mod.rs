@@ -33,7 +33,7 @@ pub use pool::{
 };
 pub use pool_size::{PoolLimits, RequiredPods, Sizing, required_pods};
 pub use room::Room;
-pub use zones::{Zones, exposed_shards, growth_step};
+pub use zones::{Zones, exposed_shards, growth_step, pods_to_cover_zones};
 
 #[cfg(test)]
 mod capacity_test;

@@ -118,6 +118,20 @@ pub fn exposed_shards(pool: &Pool) -> usize {
     pool.shards.iter().filter(is_exposed).count()
 }
 
+/// The size from which the pool has, or will probably have, a pod that stays in the zone of each of the pods `leaving`.
+pub fn pods_to_cover_zones(pool: &Pool, current_pods: usize, leaving: &[usize]) -> usize {
+    let zones = Zones::of(pool).with_forecast(pool, current_pods);
+    let first_in_zone = |index: &usize| {
+        let mut pods = pool.candidates.iter().enumerate();
+        pods.position(|(other, pod)| {
+            let stays = pod.role == PodRole::Stays && pod.health != PodHealth::Lost;
+            stays && zones.of_pod(other) == zones.of_pod(*index)
+        })
+    };
+    let last = leaving.iter().filter_map(first_in_zone).max();
+    last.map_or(0, |index| index + 1)
+}
+
 /// The fewest new pods that can take load from each of the current ones. In three zones, a replica can move only
 /// within its zone.
 pub fn growth_step(pool: &Pool) -> u32 {

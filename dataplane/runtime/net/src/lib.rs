@@ -8,7 +8,9 @@ mod connection_metrics;
 mod connector;
 pub mod grpc;
 mod handler;
+mod hangup;
 mod head_timeout;
+mod held;
 mod idle_timeout;
 mod internal_tls;
 mod listener;
@@ -23,6 +25,8 @@ pub use certificate_metrics::CertificateMetrics;
 pub use connection_metrics::ConnectionMetrics;
 pub use connector::{Connector, Tcp};
 pub use handler::RequestHandler;
+pub use hangup::Hangup;
+pub use held::HeldUntilSent;
 pub use internal_tls::{
     InternalTls, InternalTlsArgs, InternalTlsMode, InternalTlsOptions, Io, connector_for, incoming,
 };

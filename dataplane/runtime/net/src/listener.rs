@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
@@ -22,6 +22,7 @@ use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
 use crate::handler::RequestHandler;
+use crate::hangup::Hangup;
 use crate::head_timeout::HeadTimer;
 use crate::idle_timeout::IdleTimeout;
 use crate::internal_tls::Io;
@@ -238,27 +239,31 @@ async fn serve_tls(
 async fn serve_connection(stream: Box<dyn Io>, handler: RequestHandler, connections: &Connections) {
     let stream = IdleTimeout::new(stream, connections.timeouts.idle_max);
     let head_timer = HeadTimer::new(stream.reads(), connections.waiting.subscribe());
-    let builder = connection_builder(head_timer, connections.timeouts);
+    let hangup = Hangup::of_connection();
+    let builder = connection_builder(hangup.clone(), head_timer, connections.timeouts);
     let connection = builder.serve_connection(TokioIo::new(stream), handler);
     tokio::pin!(connection);
     let closing = connections.closing.lock().clone();
-    let ended = tokio::select! {
-        ended = connection.as_mut() => ended,
-        () = closing.cancelled() => {
-            connection.as_mut().graceful_shutdown();
-            connection.await
+    let serving = async {
+        tokio::select! {
+            ended = connection.as_mut() => ended,
+            () = closing.cancelled() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
         }
     };
-    if let Err(error) = ended {
+    if let Some(Err(error)) = hangup.run(serving).await {
         debug!(error, "connection ended");
     }
 }
 
 fn connection_builder(
+    hangup: Hangup,
     head_timer: HeadTimer,
     timeouts: ClientTimeouts,
-) -> auto::Builder<TokioExecutor> {
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+) -> auto::Builder<Hangup> {
+    let mut builder = auto::Builder::new(hangup);
     builder
         .http1()
         .timer(head_timer)

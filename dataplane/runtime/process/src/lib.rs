@@ -9,6 +9,7 @@ mod clock;
 mod entropy;
 mod latency_buckets;
 pub mod logging;
+mod memory_pool;
 mod outage_log;
 mod scrape_thread;
 mod state_cache;
@@ -21,6 +22,7 @@ pub use clock::{Clock, ClockDoubt, ClockHistory, ClockRules, GuardedClock, Syste
 pub use entropy::{Entropy, SystemEntropy};
 pub use latency_buckets::LATENCY_BUCKETS_SECONDS;
 pub use logging::{LogFormat, LogOptions};
+pub use memory_pool::{Holder, MemoryPool, Reservation, Shortage};
 pub use state_cache::StateCache;
 pub use stop_signal::stop_signal;
 pub use tasks::{TaskFailure, Tasks, abort_on_panic, run_main};

@@ -23,6 +23,7 @@ use tonic::transport::Channel;
 use tower::Service;
 
 use super::compression::History;
+use crate::HeldUntilSent;
 
 const ACCEPT_HEADER: &str = "anabranch-accept-encoding";
 /// Another format of compressed messages needs another name.
@@ -188,11 +189,15 @@ where
         Box::pin(async move {
             let mut response = handled.await?;
             accept_compression(response.headers_mut());
-            if !is_wanted {
-                return Ok(response);
+            if is_wanted {
+                let mut history = History::default();
+                response =
+                    response.map(|it| map_data(it, move |frame| history.compress_frame(frame)));
             }
-            let mut history = History::default();
-            Ok(response.map(|body| map_data(body, move |frame| history.compress_frame(frame))))
+            Ok(match response.extensions_mut().remove::<HeldUntilSent>() {
+                Some(held) => response.map(|it| map_data(it, move |frame| held.with(frame))),
+                None => response,
+            })
         })
     }
 }

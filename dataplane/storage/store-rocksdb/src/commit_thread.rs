@@ -21,7 +21,7 @@ use crate::options::RocksOptions;
 use crate::queue::{Answer, CommitQueue, Pending, Request};
 use crate::regroup::{Occasion, Regrouper};
 use crate::reserve::DiskReserve;
-use crate::segments::contents::Remains;
+use crate::segments::contents::{LogSize, Remains};
 use crate::segments::files::{OpenSegments, SegmentFiles};
 use crate::segments::frame::{Frame, FrameBuilder};
 use crate::segments::sparse::Copied;
@@ -59,7 +59,7 @@ pub(crate) struct Committer {
     pub(crate) index: Index,
     pub(crate) regrouper: Regrouper,
     /// The size of the entries of each shard, for readers.
-    pub(crate) log_bytes: Arc<Mutex<BTreeMap<u128, u64>>>,
+    pub(crate) log_bytes: Arc<Mutex<BTreeMap<u128, LogSize>>>,
     pub(crate) receipt: SyncReceipt,
     pub(crate) queue: Arc<CommitQueue>,
     pub(crate) reserve: Arc<DiskReserve>,
@@ -307,7 +307,7 @@ impl Committer {
     }
 
     fn shortage(&self) -> Shortage {
-        Shortage::new(&self.health, &self.queue)
+        Shortage::new(&self.health, &self.queue, &self.reserve)
     }
 
     /// Waits a moment after RocksDB has rejected a write. If the shortage is over, opens it again and replays the log, as a start
@@ -504,6 +504,7 @@ impl Committer {
             }
         }
         self.index.contents.take_sizes(&mut self.log_bytes.lock());
+        self.reserve.note_end(&self.log);
         self.regrouper.note_frame(frame, &self.index);
         Ok(())
     }

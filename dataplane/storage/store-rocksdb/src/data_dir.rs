@@ -4,6 +4,7 @@
 //! DIR/LOCK     advisory lock, shared by checks; contains the id of the last process that wrote
 //! DIR/FORMAT   "anabranch data 2\nuid <32 hexadecimal digits>\n", replaced atomically, and only by `migration`
 //! DIR/SYNCED   up to where the log was synced (`sync_receipt`)
+//! DIR/BALLAST  disk space for the time when the disk is full (`ballast`)
 //! DIR/log/     the log
 //! DIR/filled/  what the index knew about segments that a repair has filled (`filled`)
 //! DIR/rocks/   RocksDB's own files

@@ -13,7 +13,7 @@ use tracing::{info, warn};
 
 use crate::fault::io_error;
 use crate::queue::CommitQueue;
-use crate::reserve::DiskReserve;
+use crate::reserve::{DiskReserve, HEADROOM_BYTES};
 use crate::segments::platform::allocate;
 use crate::sync_receipt::SyncReceipt;
 
@@ -24,8 +24,6 @@ const LASTING: Duration = Duration::from_secs(5);
 
 /// More files than RocksDB opens when it starts.
 const HEADROOM_FILES: usize = 32;
-/// Twice the size of a flush of the index.
-const HEADROOM_BYTES: u32 = 32 << 20;
 
 #[derive(Clone, Default)]
 enum State {
@@ -81,14 +79,20 @@ impl Health {
 pub(crate) struct Shortage {
     health: Arc<Health>,
     queue: Arc<CommitQueue>,
+    disk: Arc<DiskReserve>,
     since: Option<Instant>,
 }
 
 impl Shortage {
-    pub(crate) fn new(health: &Arc<Health>, queue: &Arc<CommitQueue>) -> Self {
+    pub(crate) fn new(
+        health: &Arc<Health>,
+        queue: &Arc<CommitQueue>,
+        disk: &Arc<DiskReserve>,
+    ) -> Self {
         Self {
             health: Arc::clone(health),
             queue: Arc::clone(queue),
+            disk: Arc::clone(disk),
             since: None,
         }
     }
@@ -99,6 +103,13 @@ impl Shortage {
             // The caller fails the store.
             self.since = None;
             return Err(error);
+        }
+        if let StoreError::Disk {
+            fault: DiskFault::NoSpace,
+            ..
+        } = error
+        {
+            self.disk.release_ballast();
         }
         let since = *self.since.get_or_insert_with(|| {
             warn!(%error, "writes wait for a shortage to pass");
@@ -151,10 +162,12 @@ mod tests {
             group_bytes: 1,
         }));
         let health = Arc::new(Health::default());
+        let disk = DiskReserve::new(dir.path(), &crate::RocksOptions::default());
+        let disk = Arc::new(disk.expect("measured"));
         let needs_restart = |now| Some(health.unwritable(dir.path(), now)?.needs_restart);
         for (errno, expected) in [(Errno::MFILE, true), (Errno::NOSPC, false)] {
             let before = Instant::now();
-            let mut shortage = Shortage::new(&health, &queue);
+            let mut shortage = Shortage::new(&health, &queue, &disk);
             shortage
                 .pause(io_error("write", &errno.into()))
                 .expect("retryable");

@@ -7,6 +7,7 @@
 //!
 //! Other crates use the trait. No other crate depends on `rocksdb`.
 
+mod ballast;
 mod commit_thread;
 mod data_dir;
 mod directory_scan;
@@ -38,6 +39,7 @@ mod tuning;
 mod values;
 mod view;
 
+pub use ballast::BALLAST;
 pub use commit_thread::ASYNC_SYNC_DELAY_MAX;
 pub use data_dir::{DataDirUid, FORMAT, FORMAT_OF_PARTIAL_COPY};
 pub use directory_scan::Finding;

@@ -53,6 +53,25 @@ pub(crate) fn head(
     Ok(Some(value.slice(..value.len().min(HEADER_LEN))))
 }
 
+/// Visits the index of each log entry in `range`, and its size with its key. Reads no segment.
+pub(crate) fn sizes(
+    database: &Database,
+    range: &KeyRange,
+    visit: &mut dyn FnMut(u64, u64),
+) -> Result<(), StoreError> {
+    let mut cursor = database.cursor(Family::Log, range);
+    cursor.seek_to_first();
+    while let Some((key, stored)) = cursor.item() {
+        let (Ok(entry), Some((pointer, _))) = (LogKey::decode(key), decode_pointer(stored)) else {
+            return Err(damaged_value(Family::Log, key, "invalid index"));
+        };
+        visit(entry.index, key.len() as u64 + u64::from(pointer.len));
+        cursor.next();
+    }
+    let end = cursor.status();
+    end.map_err(|error| database.read_error("scan", Family::Log, range.start(), &error))
+}
+
 /// Reads a value. `stored` is what RocksDB has under its key.
 pub(crate) fn value(
     segments: &OpenSegments,

@@ -8,6 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
 use anabranch_domain::ShardUid;
+use anabranch_store::keys::LogKey;
 use anabranch_store::{
     CommitCallback, Family, KeyRange, Order, Regrouping, Reserve, Store, StoreError, StoreObserver,
     Unwritable, Usage, WriteSet, failpoints,
@@ -27,7 +28,7 @@ use crate::queue::{Answer, Bounds, CommitQueue, Rejected, Request};
 use crate::read;
 use crate::regroup::Regrouper;
 use crate::reserve::DiskReserve;
-use crate::segments::contents::Remains;
+use crate::segments::contents::{LogSize, Remains};
 use crate::segments::files::SegmentFiles;
 use crate::segments::sparse::{Copied, SparseSegment};
 use crate::segments::writer::LogWriter;
@@ -52,15 +53,13 @@ pub struct RocksStore {
     scans: ScatteredScans,
     queue: Arc<CommitQueue>,
     reserve: Arc<DiskReserve>,
-    /// The part of the reserve that the state of consumers leaves free.
-    trim_bytes: u64,
     health: Arc<Health>,
     /// Segments whose space a release has failed to return. The index reports each only once.
     unreleased: Mutex<Vec<Remains>>,
     /// The size of the entries of each segment at the last erasure. A segment that still has this size needs no other.
     erased: Mutex<BTreeMap<u64, u64>>,
     /// The size of the entries of each shard.
-    log_bytes: Arc<Mutex<BTreeMap<u128, u64>>>,
+    log_bytes: Arc<Mutex<BTreeMap<u128, LogSize>>>,
     regrouping: Arc<Mutex<Regrouping>>,
     observer: Option<Arc<dyn StoreObserver>>,
     committer: CommitsOn,
@@ -76,7 +75,7 @@ impl RocksStore {
     ) -> Result<Self, StoreError> {
         let data_dir = Arc::new(data_dir);
         let dir = data_dir.path();
-        let reserve = Arc::new(DiskReserve::new(dir, options.reserve)?);
+        let reserve = Arc::new(DiskReserve::new(dir, options)?);
         failpoints::pass(failpoints::OPEN_BEFORE_ROCKS)?;
         let files = Arc::clone(&scan.files);
         let directory = data_dir.uid().to_bits();
@@ -109,6 +108,8 @@ impl RocksStore {
         let receipt = SyncReceipt::open(dir)?;
         // Readers see the replayed frames from now on.
         receipt.confirm(directory, log.written())?;
+        reserve.note_end(&log);
+        reserve.fill_ballast();
         let log_bytes = Arc::new(Mutex::new(BTreeMap::new()));
         index.contents.take_sizes(&mut log_bytes.lock());
         let regrouping = Arc::default();
@@ -148,7 +149,6 @@ impl RocksStore {
             scans: ScatteredScans::default(),
             queue,
             reserve,
-            trim_bytes: options.reserve_bytes_min(),
             health,
             unreleased: Mutex::default(),
             erased: Mutex::default(),
@@ -246,6 +246,12 @@ impl RocksStore {
         receiver.recv().unwrap_or(Err(StoreError::Closed))
     }
 
+    fn log_size(&self, shard: ShardUid) -> LogSize {
+        let shard = u128::from_be_bytes(shard.to_bytes());
+        let sizes = self.log_bytes.lock();
+        sizes.get(&shard).copied().unwrap_or_default()
+    }
+
     fn report_refusal(&self) {
         if let Some(observer) = &self.observer {
             observer.write_refused();
@@ -291,7 +297,7 @@ impl Store for RocksStore {
 
     fn admits_state(&self, bytes: usize) -> Result<(), StoreError> {
         self.reserve.measure()?;
-        if self.reserve.has_room_for_state(self.trim_bytes) {
+        if self.reserve.has_room_for_state() {
             self.queue
                 .admits(bytes)
                 .inspect_err(|_| self.report_refusal())
@@ -340,6 +346,7 @@ impl Store for RocksStore {
                 released = released.and(Err(error));
             }
         }
+        self.reserve.fill_ballast();
         released
     }
 
@@ -373,8 +380,28 @@ impl Store for RocksStore {
     }
 
     fn log_bytes(&self, shard: ShardUid) -> u64 {
-        let shard = u128::from_be_bytes(shard.to_bytes());
-        self.log_bytes.lock().get(&shard).copied().unwrap_or(0)
+        self.log_size(shard).bytes
+    }
+
+    fn oldest_sizes(
+        &self,
+        shard: ShardUid,
+        entries: u64,
+        visit: &mut dyn FnMut(u64, u64),
+    ) -> Result<Option<i64>, StoreError> {
+        let first_run = self.log_size(shard).first_run;
+        let end = first_run.first + entries.max(first_run.last + 1 - first_run.first);
+        let range = LogKey::between(shard, first_run.first, end);
+        let mut run_bytes = 0;
+        let mut is_run_whole = false;
+        read::sizes(&*self.database.get()?, &range, &mut |index, bytes| {
+            is_run_whole |= index == first_run.first;
+            if index <= first_run.last {
+                run_bytes += bytes;
+            }
+            visit(index, bytes);
+        })?;
+        Ok(is_run_whole.then(|| run_bytes.cast_signed() - first_run.bytes.cast_signed()))
     }
 
     fn regrouping(&self) -> Regrouping {
@@ -387,6 +414,8 @@ impl Store for RocksStore {
         Ok(Usage {
             disk_bytes: self.files.disk_bytes() + index_bytes.iter().sum::<u64>(),
             free_bytes: self.reserve.free_bytes(),
+            room_bytes: self.reserve.room_bytes(self.files.spare_bytes()),
+            has_room_for_state: self.reserve.has_room_for_state(),
             reserve_bytes: self.reserve.reserve_bytes(),
             reserve,
         })

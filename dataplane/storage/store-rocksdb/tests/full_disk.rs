@@ -356,3 +356,41 @@ fn a_read_only_disk_gives_a_read_only_error() {
         "{error}"
     );
 }
+
+#[test]
+fn a_store_without_a_free_byte_starts_and_trims_again_and_again() {
+    let Some(disk) = Mount::small() else { return };
+    let options = RocksOptions {
+        segment_bytes: 4 << 20,
+        ..options(16 * MIB)
+    };
+    let store = RocksStore::open(&disk.path, &options).expect("a new store");
+    let (_, end) = append_until_refused(&store, 0);
+    drop(store);
+    for first in [end - 20, end - 10] {
+        let filler = disk.path.join(format!("filler-{first}"));
+        fs::write(&filler, vec![0; 64 << 20]).expect_err("the disk is full");
+        let store = RocksStore::open(&disk.path, &options).expect("the ballast makes room");
+        trim(&store, first);
+        assert_whole(&store, first, end);
+        truncate(&filler);
+        store.release().expect("the ballast is back");
+    }
+}
+
+#[test]
+fn the_room_falls_with_each_entry_and_counts_the_segments_of_trimmed_ones() {
+    let Some(disk) = Mount::small() else { return };
+    let store = RocksStore::open(&disk.path, &options(24 * MIB)).expect("a new store");
+    let room = || store.usage().expect("readable").room_bytes;
+    let empty = room();
+    let mut end = 0;
+    while room() > 0 {
+        let before = room();
+        append(&store, 1, end, &vec![1; VALUE_BYTES]).expect("it is within the room");
+        assert!(room().abs_diff(before) < MIB / 2, "{before} {}", room());
+        end += 1;
+    }
+    trim(&store, end);
+    assert!(room() > empty - 3 * MIB, "{empty} {}", room());
+}

@@ -260,3 +260,27 @@ fn a_steady_stream_uses_bounded_space() {
         );
     }
 }
+
+#[test]
+fn the_size_of_a_log_is_corrected_where_a_trim_has_taken_its_large_entries() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let store = RocksStore::open(dir.path(), &RocksOptions::default()).expect("a new store");
+    let shard = ShardUid::from_bits(1);
+    for index in 0..100 {
+        let value = vec![1; if index < 10 { 100_000 } else { 100 }];
+        crate::support::append(&store, 1, index, &value).expect("written");
+    }
+    let mut set = WriteSet::new();
+    set.delete_range(Family::Log, LogKey::between(shard, 0, 10));
+    crate::support::write(&store, set);
+
+    let mut visited = 0;
+    let correction = store.oldest_sizes(shard, 5, &mut |_, bytes| visited += bytes);
+    let correction = correction.expect("readable").expect("no trim interferes");
+    let exact = 90 * (100 + crate::support::log_key(1, 0).len() as u64);
+    assert_eq!(visited, exact);
+    assert_eq!(
+        store.log_bytes(shard).saturating_add_signed(correction),
+        exact
+    );
+}

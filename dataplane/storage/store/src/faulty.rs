@@ -28,6 +28,8 @@ pub enum DiskMode {
     LowSpace,
     /// Writes, but fails each scan.
     FailsScans,
+    /// Also fails each read of a header.
+    FailsScansAndHeads,
     /// Blocks each `get` until the mode changes.
     HangsInGets,
 }
@@ -100,6 +102,7 @@ impl Store for FaultyStore {
             DiskMode::Normal
             | DiskMode::LowSpace
             | DiskMode::FailsScans
+            | DiskMode::FailsScansAndHeads
             | DiskMode::HangsInGets => {
                 self.inner.submit(set, done);
             }
@@ -137,6 +140,9 @@ impl Store for FaultyStore {
     }
 
     fn head(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        if self.mode() == DiskMode::FailsScansAndHeads {
+            return Err(Self::error());
+        }
         self.inner.head(key)
     }
 
@@ -147,7 +153,7 @@ impl Store for FaultyStore {
         order: Order,
         visit: &mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
-        if self.mode() == DiskMode::FailsScans {
+        if let DiskMode::FailsScans | DiskMode::FailsScansAndHeads = self.mode() {
             return Err(Self::error());
         }
         self.inner.scan(family, range, order, visit)

@@ -120,6 +120,8 @@ impl Store for MemoryStore {
         Ok(Usage {
             disk_bytes: bytes as u64,
             free_bytes: u64::MAX,
+            room_bytes: u64::MAX,
+            has_room_for_state: true,
             reserve_bytes: 0,
             reserve: Reserve::Intact,
         })

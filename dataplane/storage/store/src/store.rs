@@ -6,6 +6,7 @@ use anabranch_domain::ShardUid;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use crate::keys::LogKey;
 use crate::{Family, KeyRange, Regrouping, StoreError, Unwritable, Usage, WriteSet};
 
 /// Called once, on the commit thread. It must be short and must not call the store.
@@ -75,6 +76,27 @@ pub trait Store: Send + Sync + 'static {
 
     /// The size of the log entries of `shard` with their keys. Estimated where a deletion has ended amid a segment. Never blocks.
     fn log_bytes(&self, shard: ShardUid) -> u64;
+
+    /// Visits the index and the size of the oldest `entries` entries of `shard`, or of more. Returns by how much
+    /// [`Store::log_bytes`] is too low until the next deletion, or `None` if a deletion has interfered. Blocks.
+    fn oldest_sizes(
+        &self,
+        shard: ShardUid,
+        entries: u64,
+        visit: &mut dyn FnMut(u64, u64),
+    ) -> Result<Option<i64>, StoreError> {
+        let mut left = entries;
+        let range = LogKey::all(shard);
+        self.scan(Family::Log, &range, Order::Forward, &mut |key, value| {
+            let Some(entry) = LogKey::decode(key).ok().filter(|_| left > 0) else {
+                return ControlFlow::Break(());
+            };
+            left -= 1;
+            visit(entry.index, (key.len() + value.len()) as u64);
+            ControlFlow::Continue(())
+        })?;
+        Ok(Some(0))
+    }
 
     fn usage(&self) -> Result<Usage, StoreError>;
 

@@ -14,8 +14,12 @@ pub enum Reserve {
 pub struct Usage {
     /// Size of the segments in use and of the tables.
     pub disk_bytes: u64,
-    /// Free bytes available to this process.
+    /// Free bytes available to this process, including the store's ballast.
     pub free_bytes: u64,
+    /// How many bytes of records fit before the store would use its reserve.
+    pub room_bytes: u64,
+    /// Whether the state of consumers may still be written. It may use a part of the reserve.
+    pub has_room_for_state: bool,
     /// Puts are refused if fewer bytes are free.
     pub reserve_bytes: u64,
     pub reserve: Reserve,

@@ -17,6 +17,7 @@ use crate::data_dir::{DataDir, Format};
 use crate::directory_scan::{DirectoryScan, Finding};
 use crate::migration::{self, OldStore};
 use crate::options::RocksOptions;
+use crate::reserve::DiskReserve;
 use crate::rocks_store::RocksStore;
 use crate::segments::files::SegmentFiles;
 use crate::values::SmallValues;
@@ -64,7 +65,9 @@ fn scan_directory(
 impl Inspection {
     /// Inspects `dir` before [`Inspection::open`]. Creates it if it does not exist.
     pub fn for_writing(dir: &Path, options: &RocksOptions) -> Result<Self, StoreError> {
-        Self::of(DataDir::open(dir)?, options)
+        let data_dir = DataDir::open(dir)?;
+        DiskReserve::new(dir, options)?.make_room_for_start();
+        Self::of(data_dir, options)
     }
 
     /// Inspects `dir`, which may be read-only. It cannot be opened afterwards.

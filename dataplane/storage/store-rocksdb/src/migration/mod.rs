@@ -120,7 +120,7 @@ fn stage(
         resumes,
         "migrating the data directory from format 1 to format 2"
     );
-    let disk = DiskReserve::new(data_dir.path(), options.reserve)?;
+    let disk = DiskReserve::new(data_dir.path(), options)?;
     // The old files are deleted before the first put, so only the store itself needs a reserve.
     let reserve_bytes = disk.reserve_bytes().min(options.reserve_bytes_min());
     let needed_bytes = copy_bytes_max(size, options) + reserve_bytes;

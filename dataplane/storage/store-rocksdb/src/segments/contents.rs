@@ -12,6 +12,14 @@ use super::frame::u64_at;
 use super::occupancy::Occupancy;
 use super::runs::{Run, RunList};
 
+/// The size of the entries of one shard.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LogSize {
+    pub(crate) bytes: u64,
+    /// Its part of `bytes` is an estimate if a trim has ended in it.
+    pub(crate) first_run: Run,
+}
+
 /// An encoded run: shard, first and last index, bytes.
 const RUN_BYTES: usize = 40;
 
@@ -250,11 +258,15 @@ impl Contents {
     }
 
     /// Updates `sizes`, the bytes of each shard with entries, with the changes since the last call.
-    pub(crate) fn take_sizes(&mut self, sizes: &mut BTreeMap<u128, u64>) {
+    pub(crate) fn take_sizes(&mut self, sizes: &mut BTreeMap<u128, LogSize>) {
         for shard in self.resized.drain(..) {
             if let Some(contents) = self.shards.get_mut(&shard) {
                 contents.is_resized = false;
-                sizes.insert(shard, contents.bytes);
+                let size = LogSize {
+                    bytes: contents.bytes,
+                    first_run: contents.runs.first().unwrap_or_default(),
+                };
+                sizes.insert(shard, size);
             } else {
                 sizes.remove(&shard);
             }

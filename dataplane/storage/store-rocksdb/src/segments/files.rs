@@ -74,8 +74,11 @@ impl Sizes {
         self.total -= self.by_number.insert(number, bytes).unwrap_or(0);
     }
 
-    fn remove(&mut self, number: u64) {
-        self.total -= self.by_number.remove(&number).unwrap_or(0);
+    /// Returns the size that the segment had.
+    fn remove(&mut self, number: u64) -> u64 {
+        let bytes = self.by_number.remove(&number).unwrap_or(0);
+        self.total -= bytes;
+        bytes
     }
 }
 
@@ -97,6 +100,8 @@ struct Released {
     /// Some readers may still have these.
     read: Vec<Arc<Segment>>,
     spare: Vec<PathBuf>,
+    /// Of `read` and `spare`.
+    sizes: Sizes,
     /// The files with lower numbers may have bytes that are being erased.
     first_reusable: u64,
 }
@@ -108,14 +113,22 @@ impl Released {
 
     fn take_reusable(&mut self) -> Option<PathBuf> {
         let offset = self.spare.iter().rposition(|it| self.is_reusable(it))?;
-        Some(self.spare.remove(offset))
+        Some(self.take(offset))
+    }
+
+    fn take(&mut self, offset: usize) -> PathBuf {
+        let path = self.spare.remove(offset);
+        if let Some(number) = number_of(&path) {
+            self.sizes.remove(number);
+        }
+        path
     }
 
     /// A file that is not reusable, or one beyond `spare_max`.
     fn take_needless(&mut self, spare_max: usize) -> Option<PathBuf> {
         match self.spare.iter().position(|it| !self.is_reusable(it)) {
-            Some(offset) => Some(self.spare.remove(offset)),
-            None if self.spare.len() > spare_max => self.spare.pop(),
+            Some(offset) => Some(self.take(offset)),
+            None if self.spare.len() > spare_max => Some(self.take(self.spare.len() - 1)),
             None => None,
         }
     }
@@ -196,6 +209,11 @@ impl SegmentFiles {
             self.measure(last);
         }
         self.sizes.lock().total
+    }
+
+    /// The disk space of the files that the next segments can reuse.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        self.released.lock().sizes.total
     }
 
     /// Call it when the disk space of a segment has changed. If this fails, the last measurement stays.
@@ -349,13 +367,13 @@ impl SegmentFiles {
     /// Gives up segments without entries, whose files become spare. Nothing in the index may point to them.
     pub(crate) fn release(&self, numbers: &[u64]) {
         if !numbers.is_empty() {
-            let read = &mut self.released.lock().read;
+            let Released { read, sizes, .. } = &mut *self.released.lock();
             self.change(|open| {
                 read.extend(numbers.iter().filter_map(|number| open.remove(*number)));
             });
-            let mut sizes = self.sizes.lock();
+            let mut in_use = self.sizes.lock();
             for number in numbers {
-                sizes.remove(*number);
+                sizes.set(*number, in_use.remove(*number));
             }
         }
         self.collect_spare();

@@ -62,6 +62,11 @@ impl RunList {
         packed.or_else(|| self.newest.first().map(|run| run.first))
     }
 
+    pub(super) fn first(&self) -> Option<Run> {
+        let packed = self.blocks.first().and_then(|block| block.unpack().next());
+        packed.or_else(|| self.newest.first().copied())
+    }
+
     pub(super) fn last_index(&self) -> Option<u64> {
         let unpacked = self.newest.last().map(|run| run.last);
         unpacked.or_else(|| self.blocks.last().map(|block| block.last))

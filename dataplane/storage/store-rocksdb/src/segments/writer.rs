@@ -106,6 +106,13 @@ impl LogWriter {
             || self.end as usize + bytes <= self.files.size_of(self.segment.number) as usize
     }
 
+    /// The bytes that are left in the open segment, and the size of the next one.
+    pub(crate) fn space_ahead(&self) -> (u32, u32) {
+        let number = self.segment.number;
+        let unwritten = self.files.size_of(number).saturating_sub(self.end);
+        (unwritten, self.files.size_of(number + 1))
+    }
+
     /// Ends the open segment, and adds one that has only an empty frame. Returns the placement of this frame. After an error, the
     /// log continues in one of the two.
     pub(crate) fn reserve_segment(&mut self) -> Result<Placement, StoreError> {

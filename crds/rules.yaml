@@ -76,6 +76,12 @@
 - {kind: DataStream, spec: {localRetention: 500ms}, refused: "localRetention must be between 1m and 99999d: for example 30m or 6h"}
 - {kind: DataStream, spec: {localRetention: 1h30m}}
 - {kind: DataStream, spec: {localRetention: 100000s}}
+- {kind: DataStream, spec: {maxSize: 50Gi}}
+- {kind: DataStream, spec: {maxSize: 2TB, whenFull: DropOldest}}
+- {kind: DataStream, spec: {maxSize: 1048576, whenFull: Reject}}
+- {kind: DataStream, spec: {maxSize: 50}, refused: "maxSize must be a whole number with a unit, and at least 1Mi: for example 50Gi"}
+- {kind: DataStream, spec: {maxSize: 1.5Gi}, refused: "maxSize must be a whole number with a unit, and at least 1Mi: for example 50Gi"}
+- {kind: DataStream, spec: {whenFull: DropOldest}, refused: "whenFull: DropOldest needs maxSize: write a size, or remove whenFull"}
 - {kind: DataStream, spec: {maxRecordSize: 512Ki}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 11Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 1.5Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}

@@ -139,7 +139,8 @@ use crate::refusal;
     validation = Rule::new(
         "self.mode == 'OnDemand' || (!has(self.warmThroughputMiBps) && self.recordDistribution != 'Auto')"
     )
-    .message(refusal::ON_DEMAND_ONLY)
+    .message(refusal::ON_DEMAND_ONLY),
+    validation = Rule::new("has(self.maxSize) || !has(self.whenFull) || self.whenFull == 'Reject'").message(refusal::WHEN_FULL)
 )]
 pub struct DataStreamSpec {
     /// Name of the stream in the Kinesis API. Defaults to the object's name. Immutable.
@@ -167,6 +168,21 @@ pub struct DataStreamSpec {
     #[x_kube(validation = crate::spelling::duration_rule("millis >= 3600000 && millis <= 8760 * 3600000 && millis % 3600000 == 0")
         .message(refusal::RETENTION))]
     pub retention: Option<String>,
+
+    /// Maximum size of all records of the stream, such as `50Gi`, and at least `1Mi`. It counts one replica of all shards, open and
+    /// closed. Defaults to no limit.
+    #[serde(
+        default,
+        deserialize_with = "crate::quantity::optional_text",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schemars(schema_with = "crate::quantity::whole_schema")]
+    #[x_kube(validation = crate::spelling::size_rule("count >= 1048576").message(refusal::MAX_SIZE))]
+    pub max_size: Option<String>,
+
+    /// What happens at `maxSize`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when_full: Option<WhenFull>,
 
     /// How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`, and at least `1m`.
     /// Older records are read from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket.
@@ -275,8 +291,46 @@ impl DataStreamSpec {
     /// The retention of a stream whose spec has none.
     pub const DEFAULT_RETENTION: &str = "24h";
 
+    /// `None` without a valid `maxSize`.
+    pub fn size_limit(&self) -> Option<SizeLimit> {
+        let bytes = crate::quantity::parse(self.max_size.as_deref()?)?;
+        (bytes >= 1 << 20).then(|| SizeLimit {
+            bytes,
+            when_full: self.when_full.unwrap_or_default(),
+        })
+    }
+
     fn default_max_record_size() -> String {
         "1Mi".to_owned()
+    }
+}
+
+/// What happens at `maxSize`. `Reject`: puts are throttled until records expire or are purged. `DropOldest`: the oldest records
+/// expire early, also if consumers have not read them. Defaults to `Reject`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub enum WhenFull {
+    /// Puts are throttled.
+    #[default]
+    Reject,
+    /// The oldest records expire early.
+    DropOldest,
+}
+
+/// The maximum size of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SizeLimit {
+    /// The bytes of one replica of all shards.
+    pub bytes: u64,
+    /// What happens at that size.
+    pub when_full: WhenFull,
+}
+
+impl SizeLimit {
+    /// Whether this limit can delete records that the limit `before` keeps.
+    pub fn drops_more_than(self, before: Option<Self>) -> bool {
+        let drops = |limit: &Self| limit.when_full == WhenFull::DropOldest;
+        drops(&self) && before.filter(drops).is_none_or(|it| self.bytes < it.bytes)
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::data_stream::{
     Autoscaling, AutoscalingBehavior, CapacityMode, DataStream, DataStreamSpec, DeletionPolicy,
     Durability, Encryption, RecordDistribution, ScalingPolicy, ShardLevelMetric, ShardLimits,
+    SizeLimit, WhenFull,
 };
 use crate::schedule::{InvalidWindow, Schedule};
 pub use crate::validation::InvalidSpec;
@@ -27,6 +28,8 @@ pub struct DesiredStream {
     pub retention_hours: u32,
     /// Whether the manifest has `retention`. The default never shortens the retention of an existing stream.
     pub states_retention: bool,
+    /// `None`: the stream may have any size.
+    pub size_limit: Option<SizeLimit>,
     /// How long records that are in the bucket stay on the volumes. `None`: the setting of the installation.
     pub local_retention: Option<Duration>,
     /// Maximum size of a record, 1024 to 10240.
@@ -76,6 +79,8 @@ impl DesiredStream {
             mode,
             shards,
             retention,
+            max_size,
+            when_full,
             local_retention,
             max_record_size,
             shard_limits,
@@ -102,6 +107,13 @@ impl DesiredStream {
         if pool.is_some() && pod_template.is_some() {
             return Err(invalid("spec.podTemplate", refusal::POOL_OR_POD_TEMPLATE));
         }
+        let size_limit = object.spec.size_limit();
+        if max_size.is_some() && size_limit.is_none() {
+            return Err(invalid("spec.maxSize", refusal::MAX_SIZE));
+        }
+        if max_size.is_none() && when_full == Some(WhenFull::DropOldest) {
+            return Err(invalid("spec.whenFull", refusal::WHEN_FULL));
+        }
         check_pool(pool.as_deref())?;
         check_is_on_demand_where_needed(object)?;
         check_tags(&tags)?;
@@ -111,6 +123,7 @@ impl DesiredStream {
             shards,
             retention_hours: retention_hours(retention.as_deref())?,
             states_retention: retention.is_some(),
+            size_limit,
             local_retention: local_retention.map(|it| local_duration(&it)).transpose()?,
             max_record_size_kib: max_record_size_kib(&max_record_size)?,
             warm_throughput_mibps,

@@ -18,6 +18,11 @@ pub const RETENTION_IS_MISSING: &str = "spec.retention is missing, and the defau
 /// `DataStream.spec.localRetention`.
 pub const LOCAL_RETENTION: &str =
     "localRetention must be between 1m and 99999d: for example 30m or 6h";
+/// `DataStream.spec.maxSize`.
+pub const MAX_SIZE: &str =
+    "maxSize must be a whole number with a unit, and at least 1Mi: for example 50Gi";
+/// `DataStream.spec.whenFull`.
+pub const WHEN_FULL: &str = "whenFull: DropOldest needs maxSize: write a size, or remove whenFull";
 /// `DataStream.spec.maxRecordSize`.
 pub const MAX_RECORD_SIZE: &str =
     "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi";

@@ -23,8 +23,9 @@ pub(crate) const AT_TIMESTAMP: &str = "(?i:at[-_ ]?timestamp)";
 pub(crate) const AFTER_YEAR: &str = "-[0-9]{2}-[0-9]{2}([Tt ][0-9:.,]+([Zz]|[+-][0-9:]+))?";
 
 /// The fields with a size that flags have too, as JSON pointers.
-const SIZES: [&str; 4] = [
+const SIZES: [&str; 5] = [
     "/spec/batch/size",
+    "/spec/maxSize",
     "/spec/maxRecordSize",
     "/spec/shardLimits/writeBytesPerSecond",
     "/spec/shardLimits/readBytesPerSecond",

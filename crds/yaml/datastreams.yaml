@@ -389,6 +389,15 @@ spec:
                 x-kubernetes-validations:
                 - message: 'maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi'
                   rule: 'string(self).matches(''^[0-9]{1,10} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$'') && [int(string(self).find(''[0-9]+'')) * {'''': 1, ''b'': 1, ''k'': 1000, ''kb'': 1000, ''ki'': 1024, ''kib'': 1024, ''m'': 1000000, ''mb'': 1000000, ''mi'': 1048576, ''mib'': 1048576, ''g'': 1000000000, ''gb'': 1000000000, ''gi'': 1073741824, ''gib'': 1073741824, ''t'': 1000000000000, ''tb'': 1000000000000, ''ti'': 1099511627776, ''tib'': 1099511627776}[string(self).find(''[a-zA-Z]*$'').lowerAscii()]].all(count, count >= 1048576 && count <= 10485760 && count % 1024 == 0)'
+              maxSize:
+                description: |-
+                  Maximum size of all records of the stream, such as `50Gi`, and at least `1Mi`. It counts one replica of all shards, open and
+                  closed. Defaults to no limit.
+                maxLength: 32
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: 'maxSize must be a whole number with a unit, and at least 1Mi: for example 50Gi'
+                  rule: 'string(self).matches(''^[0-9]{1,10} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$'') && [int(string(self).find(''[0-9]+'')) * {'''': 1, ''b'': 1, ''k'': 1000, ''kb'': 1000, ''ki'': 1024, ''kib'': 1024, ''m'': 1000000, ''mb'': 1000000, ''mi'': 1048576, ''mib'': 1048576, ''g'': 1000000000, ''gb'': 1000000000, ''gi'': 1073741824, ''gib'': 1073741824, ''t'': 1000000000000, ''tb'': 1000000000000, ''ti'': 1099511627776, ''tib'': 1099511627776}[string(self).find(''[a-zA-Z]*$'').lowerAscii()]].all(count, count >= 1048576)'
               mode:
                 default: Provisioned
                 description: 'Capacity mode. `Provisioned`: you set the number of shards. `OnDemand`: the number of shards follows the traffic.'
@@ -850,6 +859,14 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              whenFull:
+                description: |-
+                  What happens at `maxSize`. `Reject`: puts are throttled until records expire or are purged. `DropOldest`: the oldest records
+                  expire early, also if consumers have not read them. Defaults to `Reject`.
+                enum:
+                - Reject
+                - DropOldest
+                type: string
             type: object
             x-kubernetes-validations:
             - message: 'pool and podTemplate are mutually exclusive: remove podTemplate to use a shared ShardPool, or remove pool to give the stream its own pods'
@@ -862,6 +879,8 @@ spec:
               rule: '!has(self.autoscaling) || !has(self.shards) || (self.shards >= self.autoscaling.minShards && self.shards <= self.autoscaling.maxShards)'
             - message: 'warmThroughputMiBps and recordDistribution Auto require mode OnDemand: set the mode, or remove them'
               rule: self.mode == 'OnDemand' || (!has(self.warmThroughputMiBps) && self.recordDistribution != 'Auto')
+            - message: 'whenFull: DropOldest needs maxSize: write a size, or remove whenFull'
+              rule: has(self.maxSize) || !has(self.whenFull) || self.whenFull == 'Reject'
           status:
             default:
               observedGeneration: -1

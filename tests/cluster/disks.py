@@ -32,6 +32,11 @@ SIZE_GIB = 10
 class Disk:
     state: State
     name: str
+    size_gib: int | None = None
+
+    @property
+    def gib(self) -> int:
+        return self.size_gib or SIZE_GIB
 
     @property
     def file(self) -> Path:
@@ -45,7 +50,7 @@ class Disk:
         """Mounts it on the host and on the running nodes. A node that starts later inherits the host's mount."""
         self.file.parent.mkdir(exist_ok=True)
         with self.file.open("xb") as file:
-            file.truncate(SIZE_GIB * 2**30)
+            file.truncate(self.gib * 2**30)
         self.mount.mkdir()
         _run("mkfs.ext4", "-q", "-N", "20000", "-J", "size=16", self.file)
         # The loop device ends with its last mount.
@@ -59,7 +64,7 @@ class Disk:
         """The PersistentVolume that reserves this disk for a claim that does not exist yet."""
         spec = {
             "local": {"path": f"{ON_NODES}/{self.name}"},
-            "capacity": {"storage": f"{SIZE_GIB}Gi"},
+            "capacity": {"storage": f"{self.gib}Gi"},
             "accessModes": ["ReadWriteOnce"],
             "storageClassName": "standard",
             "claimRef": {"namespace": namespace, "name": claim},

@@ -12,6 +12,7 @@ from typing import NamedTuple
 import pytest
 from botocore.exceptions import ClientError
 
+from api.python.test_manage_commands import run
 from harness import credentials
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
@@ -126,6 +127,15 @@ def full_disk() -> Error:
         return Error(record["ErrorCode"], record["ErrorMessage"])
 
 
+def full_stream() -> Error:
+    with Server() as server:
+        kinesis = client(server)
+        run(server, "streams", "create", STREAM, "--max-size=1MiB")
+        for _ in range(3):
+            [record] = kinesis.put_records(StreamName=STREAM, Records=[{"PartitionKey": "a", "Data": bytes(600_000)}])["Records"]
+        return Error(record["ErrorCode"], record["ErrorMessage"])
+
+
 # These need a saturated machine or a cluster, so they are only compared with the sources.
 NOT_PROVOKED = [
     Error("ResourceNotFoundException", "has lost all its records"),
@@ -141,7 +151,7 @@ def describes(entry: Error, error: Error) -> bool:
 
 @needs_faketime
 def test_the_page_lists_the_errors_of_a_real_server(tmp_path: Path) -> None:
-    errors = [*wrong_requests(tmp_path), *wrong_clocks(tmp_path), *lost_checkpoints(tmp_path), full_disk()]
+    errors = [*wrong_requests(tmp_path), *wrong_clocks(tmp_path), *lost_checkpoints(tmp_path), full_disk(), full_stream()]
     entries = listed()
     assert [error for error in errors if not any(describes(entry, error) for entry in entries)] == []
     assert [entry for entry in entries if not any(describes(entry, error) for error in errors)] == NOT_PROVOKED

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
 import tempfile
@@ -10,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from api.python.test_manage_commands import run
 from harness import kinesis as k
 from harness.load import Connection, Load, Refused, verify
 from harness.server import Server
@@ -68,34 +70,56 @@ def writes_go(server: Server, stream: str) -> bool:
         return False
 
 
-def test_a_full_disk_refuses_writes_serves_reads_and_recovers_by_itself(server, small_disk, new_stream, journal):
+def fill_to_the_last_byte(file: Path) -> None:
+    # A buffer would keep a small rest of the last write, and closing the file would fail too.
+    with open(file, "ab", buffering=0) as filler, contextlib.suppress(OSError):
+        while True:
+            filler.write(bytes(2**20))
+
+
+@pytest.mark.core
+def test_the_stream_that_fills_the_disk_is_throttled_and_named_and_the_others_go_on(server, new_stream, journal):
     kept, filler = new_stream(server, 1), new_stream(server, 1)
-    load = Load(server, kept, journal, producers=2).start().wait_acked(1000)
+    load = Load(server, kept, journal, producers=2).start().wait_acked(100)
     load.stop()
     refusal = fill(server, filler)
-    assert server.running()
-    # A client must be able to retry it: throttling or a server-side failure, not a mistake of the caller's.
-    assert "ProvisionedThroughputExceeded" in refusal or "InternalFailure" in refusal or "ServiceUnavailable" in refusal, refusal
-    assert free_mib(small_disk) > 1, "the reserve keeps the disk from filling to the last byte"
+    assert refusal.startswith("ProvisionedThroughputExceededException: There is too little free disk space"), refusal
+    assert writes_go(server, new_stream(server, 1))
     verify(server, kept, journal)
-    assert not writes_go(server, kept)
-    # Deleting a stream gives the space back, and writes go on without anybody's help.
-    k.client(server).delete_stream(StreamName=filler)
-    k.eventually(lambda: writes_go(server, kept), seconds=60, what="writes resumed")
-    assert server.running()
+
+    status = " ".join(run(server, "status", kept).stdout.split())
+    assert "free for records" in status and f"streams purge {filler} --before" in status, status
+    assert f'anabranch_store_stream_bytes{{stream="{filler}"}}' in server.metrics()
+    run(server, "streams", "purge", filler, "--yes")
+    k.eventually(lambda: writes_go(server, filler), seconds=60, what="writes resumed")
+
+
+def test_a_server_without_a_free_byte_starts_and_can_be_emptied(server, small_disk, new_stream, journal):
+    kept, purged, deleted = (new_stream(server, 1) for _ in range(3))
+    Load(server, kept, journal, producers=2).start().wait_acked(100).stop()
+    connection = Connection(server)
+    for stream in [purged] * 30 + [deleted] * 30:
+        connection.call("PutRecords", {"StreamName": stream, "Records": [{"PartitionKey": "a", "Data": bytes(500_000)}] * 8})
+
+    for command in (("purge", purged), ("delete", deleted)):
+        server.kill()
+        fill_to_the_last_byte(small_disk / "other")
+        server.start()
+        verify(server, kept, journal)
+        before = free_mib(small_disk) + ballast_mib(server)
+        run(server, "streams", *command, "--yes")
+        k.eventually(lambda: free_mib(small_disk) + ballast_mib(server) > before + 50, what="the space is free")  # noqa: B023
+
+
+def ballast_mib(server: Server) -> float:
+    return sum(file.stat().st_blocks for file in server.data_dir.glob("BALLAST")) / 2048
 
 
 def test_a_disk_filled_by_somebody_else_recovers_when_they_leave(server, small_disk, new_stream, journal):
     stream = new_stream(server, 1)
     load = Load(server, stream, journal, producers=2).start().wait_acked(1000)
     ballast = small_disk / "ballast"
-    # A buffer would keep a small rest of the last write, and closing the file would fail too.
-    with open(ballast, "wb", buffering=0) as file:
-        try:
-            while True:
-                file.write(b"\0" * 2**20)
-        except OSError:
-            pass
+    fill_to_the_last_byte(ballast)
     time.sleep(1.5)
     assert server.running(), "a full disk must not kill the process"
     ballast.unlink()
@@ -136,13 +160,3 @@ def new_stream_when_there_is_space(server: Server) -> str:
     k.eventually(made, seconds=60, what="a stream could be made")
     k.wait_active(kinesis, name)
     return name
-
-
-def test_a_restart_on_a_full_disk_serves_reads(server, small_disk, new_stream, journal):
-    kept, filler = new_stream(server, 1), new_stream(server, 1)
-    load = Load(server, kept, journal, producers=2).start().wait_acked(1000)
-    load.stop()
-    fill(server, filler)
-    server.kill()
-    server.start()
-    verify(server, kept, journal)

@@ -75,15 +75,15 @@ def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
     number = kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"unread")["SequenceNumber"]
     server.extra_args.append(f"--reserve-bytes={2 * shutil.disk_usage(server.data_dir).total}")
     kinesis, tables = k.client(server.restart()), k.client(server, "dynamodb")
-    with k.refused("InternalFailure"):
+    with k.refused("ProvisionedThroughputExceededException", contains="too little free disk space"):
         kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"more")
     assert f'anabranch_stream_put_failed_records_total{{stream="{stream}"}} 1\n' in server.metrics()
     health = Console(server).call("DescribeStreamStatus", StreamName=stream)["Health"]
-    assert health["Text"] == "Free disk space is below the reserve, so records are rejected."
+    assert health["Level"] == "Error" and health["Text"].startswith("The volume is full"), health
     command = [binary(), "put", stream, f"--endpoint-url=http://127.0.0.1:{server.port}", "--retries=0"]
     keys = {"AWS_ACCESS_KEY_ID": "AKIDEXAMPLE", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true"}
     put = subprocess.run(command, input="a\nb\n", env=keys, capture_output=True, text=True, timeout=60)
-    assert put.returncode == 1 and "below the reserve" in put.stderr and "may" not in put.stderr, put.stderr
+    assert put.returncode == 1 and "too little free disk space" in put.stderr and "may" not in put.stderr, put.stderr
     tables.create_table(
         TableName="leases",
         KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],

@@ -22,7 +22,7 @@ pub enum ConditionType {
     MetricsAvailable,
     /// One partition key alone exceeds what a shard can take.
     HotKey,
-    /// Free disk space is below the reserve, so puts are refused.
+    /// A volume has only its reserve left, so its replicas take no records.
     StorageLow,
     /// The target of a pipe refuses a record, and the pipe does not skip it.
     Blocked,

@@ -29,7 +29,7 @@ pub(crate) struct RangeArgs {
     until: Option<Position>,
 }
 
-fn parse_end(text: &str) -> Result<Position, &'static str> {
+pub(crate) fn parse_end(text: &str) -> Result<Position, &'static str> {
     match text.parse() {
         Ok(end @ (Position::Time(_) | Position::Ago(_))) => Ok(end),
         _ => Err(

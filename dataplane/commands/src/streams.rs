@@ -3,6 +3,7 @@
 mod purge;
 mod settings;
 mod size;
+pub(crate) mod size_limit;
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -25,6 +26,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use self::settings::{AutoscalingArgs, ON_DEMAND, PROVISIONED, parse_retention};
+use self::size_limit::SizeLimitArgs;
 use crate::admin::{status_of_pipes, status_of_streams};
 use crate::confirmation::{Confirmation, shorter_retention};
 use crate::table::table;
@@ -52,9 +54,10 @@ Examples:
   anabranch streams create orders --shards 4 --retention 7d
   anabranch streams create clicks --on-demand
   anabranch streams update orders --min-shards 2 --max-shards 16
+  anabranch streams update debug --max-size 50GiB --when-full drop-oldest
   anabranch streams get orders > orders.yaml
   anabranch streams describe orders --output json
-  anabranch streams purge orders
+  anabranch streams purge orders --before 2h
   anabranch streams delete orders";
 
 #[derive(Debug, Args)]
@@ -112,9 +115,9 @@ enum StreamsCommand {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Remove all records of a stream, and keep its shards, its settings and its consumers
+    /// Remove all or the older records of a stream, and keep its shards, its settings and its consumers
     ///
-    /// Consumers continue with the records that are put afterwards.
+    /// Consumers continue with the records that are left or put afterwards.
     Purge(purge::PurgeArgs),
     /// Delete a stream with all its records and wait for completion
     Delete {
@@ -156,11 +159,13 @@ struct CreateArgs {
     retention: Option<i32>,
     #[command(flatten)]
     autoscaling: AutoscalingArgs,
+    #[command(flatten)]
+    size_limit: SizeLimitArgs,
     /// Maximum record size in KiB, 1024 to 10240
     #[arg(long, value_name = "KIB")]
     max_record_kib: Option<i32>,
     /// Do not wait until the stream is ACTIVE
-    #[arg(long, conflicts_with_all = ["retention", "min_shards", "max_shards"])]
+    #[arg(long, conflicts_with_all = ["retention", "min_shards", "max_shards", "max_size", "when_full"])]
     no_wait: bool,
     /// Maximum time to wait
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
@@ -172,7 +177,9 @@ struct CreateArgs {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args([
     "shards", "on_demand", "provisioned", "retention", "min_shards", "max_shards", "no_autoscaling", "max_record_kib",
+    "max_size", "when_full", "no_max_size",
 ]))]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct UpdateArgs {
     /// Name of the stream
     stream: String,
@@ -193,6 +200,11 @@ struct UpdateArgs {
     /// Remove the settings of the autoscaler. A provisioned stream then keeps its shards
     #[arg(long, conflicts_with_all = ["min_shards", "max_shards"])]
     no_autoscaling: bool,
+    #[command(flatten)]
+    size_limit: SizeLimitArgs,
+    /// Remove the maximum size
+    #[arg(long, conflicts_with_all = ["max_size", "when_full"])]
+    no_max_size: bool,
     /// Maximum record size in KiB, 1024 to 10240
     #[arg(long, value_name = "KIB")]
     max_record_kib: Option<i32>,
@@ -356,6 +368,7 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
             return Err(Failure::usage("--shards must not be above --max-shards"));
         }
     }
+    args.size_limit.over(None)?;
     let shards = bounds
         .min_shards
         .map_or(args.shards, |min| args.shards.max(min));
@@ -397,6 +410,10 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
         changed.inspect_err(|_| warn())?;
         stream = active().await?;
     }
+    if args.size_limit.is_set() {
+        let changed = size_limit::set(&kinesis, name, &args.size_limit, None, &args.common.output);
+        changed.await.inspect_err(|_| warn())?;
+    }
     show(&stream, None, None, &args.common)
 }
 
@@ -413,6 +430,18 @@ async fn update(args: &UpdateArgs) -> Result<(), Failure> {
 
     // Kinesis takes a change only while the stream is ACTIVE.
     let active = || wait_until_active(&kinesis, name, args.wait);
+    if args.size_limit.is_set() || args.no_max_size {
+        active().await?;
+        let confirmation = Some(&args.confirmation);
+        size_limit::set(
+            &kinesis,
+            name,
+            &args.size_limit,
+            confirmation,
+            &args.common.output,
+        )
+        .await?;
+    }
     if args.on_demand || args.provisioned {
         let mode = if args.on_demand {
             ON_DEMAND
@@ -467,8 +496,7 @@ async fn describe(name: &str, common: &CommonArgs) -> Result<(), Failure> {
     } else {
         None
     };
-    let autoscaling = manifest.as_ref().map(|it| &it["spec"]["autoscaling"]);
-    show(&stream, status.as_ref(), autoscaling, common)
+    show(&stream, status.as_ref(), manifest.as_ref(), common)
 }
 
 async fn delete(
@@ -538,13 +566,14 @@ async fn delete(
     Ok(())
 }
 
-/// `autoscaling` is that field of the manifest, if the manifest is known.
 fn show(
     stream: &StreamDescriptionSummary,
     status: Option<&StreamStatus>,
-    autoscaling: Option<&Value>,
+    manifest: Option<&Value>,
     common: &CommonArgs,
 ) -> Result<(), Failure> {
+    let autoscaling = manifest.map(|it| &it["spec"]["autoscaling"]);
+    let limit = manifest.and_then(size_limit::limit_of);
     let size = status.and_then(|status| status.size.as_ref());
     let replicas = status.and_then(|status| status.replicas);
     match common.output.output {
@@ -556,12 +585,19 @@ fn show(
             if let Some(autoscaling) = autoscaling {
                 all["autoscaling"] = autoscaling.clone();
             }
+            if let Some(limit) = limit {
+                all["maxSizeBytes"] = limit.bytes.into();
+                all["whenFull"] = json!(limit.when_full);
+            }
             print_json(&all)?;
         }
         Output::Text => {
             let mut rows = details(stream);
             rows.extend(replicas.map(|count| vec!["replicas".to_owned(), count.to_string()]));
             rows.extend(size.into_iter().flat_map(size::rows));
+            rows.extend(
+                limit.map(|_| vec!["maximum size".to_owned(), size_limit::describe(limit)]),
+            );
             rows.extend(autoscaling.map(|settings| autoscaling_row(stream, settings)));
             print_line(align_columns(&rows).trim_end())?;
         }

@@ -69,7 +69,7 @@ impl MemoryBudget {
         to_usize(self.limit / 8)
     }
 
-    /// Records that shards are reading, and as much for `GetRecords` responses.
+    /// Records that shards are reading. A gateway has as much for its reads, and as much again for its responses.
     pub(crate) fn reads(self) -> usize {
         to_usize(self.limit / 8)
     }

@@ -33,7 +33,7 @@ pub(crate) fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
         Writes::StorageLow => (
             Reason::BelowReserve,
             format!(
-                "the disk of the leader is almost full for {names}: puts to these shards are rejected"
+                "too few replicas of {names} have free disk space: puts to these shards are throttled"
             ),
         ),
         Writes::RolledBack => (

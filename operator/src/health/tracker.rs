@@ -320,10 +320,9 @@ impl Tracker {
 
         let before = self.faults.get(&shard.uid).cloned().unwrap_or_default();
         let loss = loss(health, before.loss);
-        let is_full = health
-            .leader
-            .as_ref()
-            .is_some_and(|pod| self.low_disks.contains(pod));
+        let voters = health.voters.iter();
+        let full = voters.filter(|it| self.low_disks.contains(&it.pod)).count();
+        let is_full = health.leader.is_some() && 2 * full > health.voters.len();
         let writes = match &loss {
             Some(loss) => loss.writes,
             None if is_full => Writes::StorageLow,

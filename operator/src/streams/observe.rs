@@ -311,19 +311,16 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_of_the_leader_rejects_puts() {
-        let mut observer = Observer::new();
-        observer
-            .pods
-            .get_mut(&pod(0))
-            .expect("a pod")
-            .is_storage_low = true;
-        let health = lasting(observer, 3);
-        assert_eq!(health.low_disks, "p-0");
-        assert_eq!(
-            health.not_ready.map(|it| it.reason),
-            Some(Reason::BelowReserve)
-        );
+    fn full_disks_reject_puts_once_they_are_a_majority() {
+        for (full, reason) in [(1, None), (2, Some(Reason::BelowReserve))] {
+            let mut observer = Observer::new();
+            for report in observer.pods.values_mut().take(full) {
+                report.is_storage_low = true;
+            }
+            let health = lasting(observer, 3);
+            assert!(health.low_disks.starts_with("p-0"));
+            assert_eq!(health.not_ready.map(|it| it.reason), reason);
+        }
     }
 
     #[test]
@@ -354,8 +351,6 @@ mod tests {
         let report = observer.rounds(1);
         let health = stream_health(observer.stream(), 3, &report);
         assert_eq!(health.low_disks, "p-0");
-        let reason = health.not_ready.map(|it| it.reason);
-        assert_eq!(reason, Some(Reason::BelowReserve));
         observer.pods.insert(pod(0), roomy);
         assert_eq!(lasting(observer, 3), ObservedHealth::default());
     }

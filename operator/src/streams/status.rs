@@ -431,7 +431,7 @@ fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
         kind,
         Reason::BelowReserve,
         format!(
-            "the disks of {} are almost full, so their shards reject puts: increase storage.size or shorten the retention",
+            "the disks of {} are full, so their replicas take no records: increase storage.size, or purge the stream that `anabranch status` names",
             health.low_disks
         ),
     )

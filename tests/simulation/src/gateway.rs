@@ -163,8 +163,8 @@ impl Gateway {
         invocation: Option<Invocation<'_>>,
     ) -> Result<Bytes, String> {
         match self.answer(request, invocation).await? {
-            OperationOutput::Body(body) => Ok(body),
-            OperationOutput::EventStream(_) => Err("unexpected event stream".to_owned()),
+            OperationOutput::Body(body) | OperationOutput::Records(_, body) => Ok(body),
+            OperationOutput::EventStream(..) => Err("unexpected event stream".to_owned()),
         }
     }
 
@@ -264,8 +264,10 @@ impl Gateway {
             ..SubscribeToShardInput::default()
         });
         match self.answer(request, None).await? {
-            OperationOutput::EventStream(frames) => Ok(Subscription::new(frames)),
-            OperationOutput::Body(_) => Err("the response is not an event stream".to_owned()),
+            OperationOutput::EventStream(_, frames) => Ok(Subscription::new(frames)),
+            OperationOutput::Body(_) | OperationOutput::Records(..) => {
+                Err("the response is not an event stream".to_owned())
+            }
         }
     }
 

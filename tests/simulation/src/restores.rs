@@ -197,10 +197,7 @@ impl Restored {
     /// The ordinal and the data of each record.
     async fn read(&self, shard: &Shard) -> anyhow::Result<Vec<(u64, String)>> {
         let log = self.shards.shard(shard.uid, InitialState::of(shard));
-        let limits = ReadLimits {
-            records_max: 10_000,
-            bytes_max: 10 << 20,
-        };
+        let limits = ReadLimits::new(10_000, 10 << 20);
         let mut from = ReadFrom::TrimHorizon;
         let mut all = Vec::new();
         for _ in 0..ATTEMPTS_MAX {

@@ -55,6 +55,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         lags: anabranch_consumers::LagCache::default(),
         positions: anabranch_consumers::PositionCache::default(),
         invocation_ids: crate::InvocationIds::default(),
+        size_limits: crate::SizeLimits::default(),
         responses: crate::ResponseBudget::new(1 << 20),
         failed_puts: crate::FailedPuts::default(),
         offers_tables: true,

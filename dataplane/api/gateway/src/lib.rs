@@ -12,6 +12,7 @@ pub mod admin_key_file;
 mod audit;
 mod aws_services;
 mod credentials;
+mod deliveries;
 mod failed_puts;
 mod fanout;
 #[cfg(test)]
@@ -28,6 +29,7 @@ mod response_budget;
 mod routing;
 mod services;
 mod sign_outs;
+mod size_limits;
 mod token_keys;
 mod unknown_actions;
 
@@ -49,5 +51,6 @@ pub use response_budget::ResponseBudget;
 pub use routing::{Invocation, InvocationIds};
 pub use services::Services;
 pub use sign_outs::SessionId;
+pub use size_limits::{SizeLimits, enforce_size_limits};
 pub use token_keys::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};
 pub use unknown_actions::policy_warnings;

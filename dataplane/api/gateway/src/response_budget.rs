@@ -1,176 +1,140 @@
-//! Limits the memory used by records that consumers have not received yet: `GetRecords` responses, queue responses and
-//! subscription events.
+//! Reserves the memory of records on their way to consumers: first for the read, and then for the encoded response.
 //!
-//! As the budget fills, reads get smaller. So stalled consumers slow the others down, but do not stop them.
+//! As memory gets short, reads get smaller, and responses wait. Clients that take nothing then lose their responses, so they hold up
+//! the others for a second at most.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
+use anabranch_net::HeldUntilSent;
+use anabranch_process::{Holder, MemoryPool, Reservation, Shortage};
+use anabranch_shard_api::{FEED_BYTES_MAX, ReadBatch, ReadLimits};
 use bytes::Bytes;
+use tokio::time::timeout;
 
-/// The smallest read. A socket takes that much at once, so its memory is soon free again.
-const READ_BYTES_MIN: usize = 64 << 10;
-/// A response of at most this size is never throttled for the memory of others.
-const SMALL_RESPONSE_BYTES: usize = 512 << 10;
-/// Other polls never shorten a poll below this size. A consumer that polls once a second so gets the read limit of an AWS shard.
-const SHARED_POLL_BYTES_MIN: usize = 2 << 20;
+use crate::deliveries::Deliveries;
+
+/// A smaller response needs no reservation, like that of any other operation.
+pub(crate) const SMALL_RESPONSE_BYTES: usize = 8 << 10;
+/// How long a call waits for memory before it is throttled. Stalled responses end sooner.
+const WAIT_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub struct ResponseBudget {
-    unsent: Arc<AtomicUsize>,
-    /// What subscriptions are reading.
-    reserved: Arc<AtomicUsize>,
-    /// The number of [`Poll`]s.
-    polls: AtomicUsize,
-    bytes_max: usize,
+    /// Log entries, until their records are encoded.
+    reading: MemoryPool,
+    /// Encoded responses, until their clients have taken them.
+    unsent: MemoryPool,
+    pub(crate) deliveries: Deliveries,
 }
 
-/// A number of bytes that is charged to the budget until this value is dropped.
-pub(crate) struct Share {
-    pub bytes: usize,
-    total: Arc<AtomicUsize>,
+/// The memory for one read, which grows if the first log entry needs that.
+pub(crate) struct ReadMemory<'a> {
+    pool: &'a MemoryPool,
+    holder: Holder,
+    reservation: Reservation,
+    wanted: ReadLimits,
 }
 
-/// A `GetRecords` call that is being executed.
-pub(crate) struct Poll<'a> {
-    pub bytes_max: usize,
-    polls: &'a AtomicUsize,
-}
-
-struct Counted {
-    bytes: Bytes,
-    _share: Share,
-}
+/// The memory for one encoded response.
+pub(crate) struct ResponseMemory(Option<Reservation>);
 
 impl ResponseBudget {
+    /// Reads and responses have `bytes_max` each.
     pub fn new(bytes_max: usize) -> Self {
         Self {
-            unsent: Arc::default(),
-            reserved: Arc::default(),
-            polls: AtomicUsize::new(0),
-            bytes_max,
+            reading: MemoryPool::new(bytes_max),
+            unsent: MemoryPool::new(bytes_max),
+            deliveries: Deliveries::default(),
         }
     }
 
-    /// Concurrent polls divide the budget. Otherwise each would read a full response, and most of those would not be admitted.
-    pub(crate) fn begin_poll(&self, wanted: usize) -> Poll<'_> {
-        let polls = self.polls.fetch_add(1, Relaxed) + 1;
-        let part = (self.bytes_max / 2 / polls).max(SHARED_POLL_BYTES_MIN);
-        Poll {
-            bytes_max: self.read_limit(wanted.min(part)),
-            polls: &self.polls,
+    /// Ends the responses of clients that have taken nothing for long. Runs until dropped.
+    pub async fn end_stalled(&self) {
+        self.deliveries.watch().await;
+    }
+
+    /// Never waits. A socket takes the smallest read at once, so its memory is soon free again.
+    pub(crate) fn begin_read(&self, holder: Holder, wanted: ReadLimits) -> ReadMemory<'_> {
+        // Entries are larger than the records that are read from them.
+        let bytes = wanted.bytes_max.saturating_mul(2);
+        ReadMemory {
+            pool: &self.reading,
+            holder,
+            reservation: self.reading.share(holder, bytes, FEED_BYTES_MAX),
+            wanted,
         }
     }
 
-    /// How much of `wanted` a read may return beside the unsent responses.
-    pub(crate) fn read_limit(&self, wanted: usize) -> usize {
-        self.limit(wanted, self.unsent.load(Relaxed))
+    /// How much of `wanted` a read may return, if its caller reserves only the response.
+    pub(crate) fn read_limit(&self, holder: Holder, wanted: usize) -> usize {
+        self.unsent.share(holder, wanted, FEED_BYTES_MAX).bytes()
     }
 
-    /// How much of `wanted` a subscription may read. Its event cannot be throttled afterwards, so concurrent reads count too.
-    pub(crate) fn reserve(&self, wanted: usize) -> Share {
-        let used = self.unsent.load(Relaxed) + self.reserved.load(Relaxed);
-        Share::of(&self.reserved, self.limit(wanted, used))
-    }
-
-    /// Half of what is free, because base64 makes the records larger.
-    fn limit(&self, wanted: usize, used: usize) -> usize {
-        let free = self.bytes_max.saturating_sub(used);
-        wanted.min((free / 2).max(READ_BYTES_MIN))
-    }
-
-    /// Counts `bytes` until their last part is dropped.
-    pub(crate) fn count(&self, bytes: Bytes) -> Bytes {
-        let share = Share::of(&self.unsent, bytes.len());
-        Bytes::from_owner(Counted {
-            bytes,
-            _share: share,
-        })
-    }
-
-    /// Stands for a response of about `bytes` while it is encoded.
-    pub(crate) fn hold(&self, bytes: usize) -> Share {
-        Share::of(&self.unsent, bytes)
-    }
-
-    /// Like [`Self::hold`]. `None` if the response is large and does not fit beside the others.
-    pub(crate) fn admit(&self, bytes: usize) -> Option<Share> {
-        let share = self.hold(bytes);
-        let fits = self.unsent.load(Relaxed) <= self.bytes_max.max(bytes);
-        (fits || bytes <= SMALL_RESPONSE_BYTES).then_some(share)
-    }
-}
-
-impl Share {
-    fn of(total: &Arc<AtomicUsize>, bytes: usize) -> Self {
-        total.fetch_add(bytes, Relaxed);
-        let total = Arc::clone(total);
-        Self { bytes, total }
-    }
-}
-
-impl Drop for Share {
-    fn drop(&mut self) {
-        self.total.fetch_sub(self.bytes, Relaxed);
-    }
-}
-
-impl Drop for Poll<'_> {
-    fn drop(&mut self) {
-        self.polls.fetch_sub(1, Relaxed);
-    }
-}
-
-impl AsRef<[u8]> for Counted {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const BYTES: usize = 1 << 20;
-
-    #[test]
-    fn a_large_response_counts_until_its_last_part_is_sent() {
-        let budget = ResponseBudget::new(BYTES);
-        let room = budget.admit(2 * BYTES).expect("alone");
-        assert!(budget.admit(BYTES).is_none());
-        let rest = budget.count(vec![0; 2 * BYTES].into()).slice(9..);
-        drop(room);
-        assert!(budget.admit(BYTES).is_none());
-        assert!(budget.admit(1_000).is_some());
-        assert_eq!(budget.read_limit(BYTES), READ_BYTES_MIN);
-        drop(rest);
-        assert_eq!(budget.read_limit(BYTES), BYTES / 2);
-        assert!(budget.admit(2 * BYTES).is_some());
-    }
-
-    #[test]
-    fn the_responses_of_twenty_busy_consumers_are_all_admitted() {
-        let budget = ResponseBudget::new(64 * BYTES);
-        let mut polls: Vec<_> = (0..20).map(|_| budget.begin_poll(10 * BYTES)).collect();
-        for poll in &mut polls {
-            *poll = budget.begin_poll(10 * BYTES);
-            assert!(poll.bytes_max >= 2 * BYTES);
+    pub(crate) fn try_reserve(&self, holder: Holder, bytes: usize) -> Option<ResponseMemory> {
+        if bytes <= SMALL_RESPONSE_BYTES {
+            return Some(ResponseMemory(None));
         }
-        let in_base64 = polls.iter().map(|poll| poll.bytes_max / 3 * 4);
-        let admitted: Vec<_> = in_base64.filter_map(|bytes| budget.admit(bytes)).collect();
-        assert_eq!(admitted.len(), 20);
-        drop((polls, admitted));
-        assert_eq!(budget.begin_poll(10 * BYTES).bytes_max, 10 * BYTES);
+        let reservation = self.unsent.try_reserve(holder, bytes).ok()?;
+        Some(ResponseMemory(Some(reservation)))
     }
 
-    #[test]
-    fn concurrent_reads_of_subscriptions_share_the_memory_and_leave_polls_alone() {
-        let budget = ResponseBudget::new(8 * BYTES);
-        let shares: Vec<_> = (0..100).map(|_| budget.reserve(BYTES)).collect();
-        let total: usize = shares.iter().map(|share| share.bytes).sum();
-        assert!(total <= 8 * BYTES + 100 * READ_BYTES_MIN);
-        assert_eq!(budget.read_limit(BYTES), BYTES);
-        drop(shares);
-        assert_eq!(budget.reserve(BYTES).bytes, BYTES);
+    /// Waits without a deadline, and takes the memory of stalled clients. It spares the streams that have less than its own, so that a
+    /// slow client does not pay for the hanging ones of another stream.
+    pub(crate) async fn reserve(&self, holder: Holder, bytes: usize) -> ResponseMemory {
+        let make_room = |shortage| {
+            if shortage == Shortage::Shared {
+                let own = self.unsent.bytes_of_group(holder);
+                (self.deliveries).make_room(|other| self.unsent.bytes_of_group(other) >= own);
+            }
+        };
+        ResponseMemory(Some(self.unsent.reserve(holder, bytes, make_room).await))
+    }
+
+    /// `None` if the call must be throttled.
+    pub(crate) async fn admit(&self, holder: Holder, bytes: usize) -> Option<ResponseMemory> {
+        match self.try_reserve(holder, bytes) {
+            None => Box::pin(timeout(WAIT_MAX, self.reserve(holder, bytes)))
+                .await
+                .ok(),
+            reserved => reserved,
+        }
+    }
+}
+
+impl ReadMemory<'_> {
+    pub(crate) fn limits(&self) -> ReadLimits {
+        ReadLimits {
+            entry_bytes_max: self.reservation.bytes(),
+            ..self.wanted
+        }
+    }
+
+    /// Whether `batch` is the result. If not, this waits for the memory of its first entry, and the caller must read again.
+    pub(crate) async fn accepts(&mut self, batch: &ReadBatch) -> bool {
+        self.reservation.shrink_to(batch.entry_bytes());
+        let Some(entry) = batch.oversized else {
+            return true;
+        };
+        self.reservation = Box::pin(self.pool.reserve(self.holder, entry.bytes, |_| ())).await;
+        false
+    }
+
+    /// Like [`Self::accepts`], for a call that is throttled if the memory does not come in time.
+    pub(crate) async fn accepts_in_time(&mut self, batch: &ReadBatch) -> Option<bool> {
+        timeout(WAIT_MAX, self.accepts(batch)).await.ok()
+    }
+}
+
+impl ResponseMemory {
+    pub(crate) fn covers(&self, bytes: usize) -> bool {
+        self.0.as_ref().is_some_and(|it| bytes <= it.bytes())
+    }
+
+    /// Keeps the reservation until the last part of `response` is dropped.
+    pub(crate) fn hold(self, response: Bytes) -> Bytes {
+        match self.0 {
+            Some(reservation) => HeldUntilSent::new(reservation).with(response),
+            None => response,
+        }
     }
 }

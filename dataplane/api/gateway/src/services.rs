@@ -26,6 +26,7 @@ use crate::request::call_limits::CallRates;
 use crate::request::errors::tables_unavailable;
 use crate::response_budget::ResponseBudget;
 use crate::routing::InvocationIds;
+use crate::size_limits::SizeLimits;
 use crate::token_keys::TokenKeys;
 
 /// How long a read of the tables waits for their next leader.
@@ -73,6 +74,7 @@ pub struct Services {
     pub invocation_ids: InvocationIds,
     /// Limits the memory of responses that clients have not received yet.
     pub responses: ResponseBudget,
+    pub size_limits: SizeLimits,
     /// How long a put waits for a reshard before it fails. Shorter than the timeout of every SDK.
     pub put_time_limit: Duration,
 }

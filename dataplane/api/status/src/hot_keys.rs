@@ -137,10 +137,10 @@ async fn recent_keys(
     };
     let mut selector = ReplicaSelector::from_replicas(&shard.replicas, 0, 0, Instant::now());
     let from = ReadFrom::Ordinal(end.next_ordinal.saturating_sub(RECENT_RECORDS));
-    let limits = ReadLimits {
-        records_max: usize::try_from(RECENT_RECORDS).unwrap_or(usize::MAX),
-        bytes_max: RECENT_BYTES,
-    };
+    let limits = ReadLimits::new(
+        usize::try_from(RECENT_RECORDS).unwrap_or(usize::MAX),
+        RECENT_BYTES,
+    );
     let read = sources.shards.follow(
         &mut selector,
         stream,

@@ -25,6 +25,7 @@ mod servers;
 pub mod shapes;
 mod shard;
 mod sites;
+mod size_limit;
 mod traffic;
 
 use std::sync::Arc;
@@ -67,7 +68,7 @@ pub struct Sources<'a> {
 pub enum Audience {
     /// A caller who may describe all streams.
     AllStreams,
-    /// Any other caller. It does not see why the backup has a problem, because the cause can name any stream.
+    /// Any other caller. It does not see why the backup has a problem or a volume is low, because the cause can name any stream.
     SomeStreams,
 }
 
@@ -97,6 +98,11 @@ impl Sources<'_> {
                 .as_ref()
                 .is_none_or(|pod| !excused.contains(pod))
         });
+        if self.audience == Audience::AllStreams {
+            for problem in &mut problems {
+                problem.name_volume_users();
+            }
+        }
         problems.extend(pods::shard_problems(self.snapshot, &health, &excused));
         problems.extend(servers::unknown_keys(self.snapshot, self.keys));
         let is_operator_down = self.status.is_operator_down();

@@ -231,7 +231,8 @@ pub(crate) async fn status(
         consumers,
         pipes,
     };
-    let mut own_problems = problems(&facts);
+    let mut own_problems = Vec::from_iter(crate::size_limit::problem(sources, stream).await);
+    own_problems.extend(problems(&facts));
     own_problems.extend(queues::all_problems(queues, &servers.of_queues));
     let problems = with_problems(stream, servers, own_problems);
     let queues: Vec<_> = queues.iter().map(|it| it.status.clone()).collect();

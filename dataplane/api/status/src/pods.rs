@@ -169,7 +169,7 @@ pub(crate) fn shard_problems(
     problems
 }
 
-/// The problem of a shard's replicas, if they have one. A full disk is reported as a problem of its pod.
+/// The problem of a shard's replicas, if they have one.
 fn problem(
     stream: &Stream,
     shard: &Shard,
@@ -193,6 +193,9 @@ fn problem(
     };
     let faults = health.describe_faults();
     Some(match health.writes {
+        Writes::StorageLow if !stream.name.is_internal() && !shard.status.is_closed() => {
+            ServerProblem::of_shard_without_room()
+        }
         Writes::Accepted | Writes::StorageLow if health.is_fully_replicated() => return None,
         Writes::Accepted | Writes::StorageLow => ServerProblem::warning(
             format!(

@@ -179,10 +179,10 @@ pub async fn search(
         .await?;
     }
     let takes_all = query.matches_everything() && input.partition_key.is_none();
-    let limits = ReadLimits {
-        records_max: if takes_all { limit } else { BATCH_RECORDS },
-        bytes_max: (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN),
-    };
+    let limits = ReadLimits::new(
+        if takes_all { limit } else { BATCH_RECORDS },
+        (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN),
+    );
     let mut page = Page {
         partition_key: input.partition_key.filter(|key| !key.is_empty()),
         query,
@@ -353,10 +353,7 @@ async fn end_at(
     sources: &mut [Source<'_>],
     time: Timestamp,
 ) -> Result<(), SearchError> {
-    let one_record = ReadLimits {
-        records_max: 1,
-        bytes_max: BATCH_BYTES_MIN,
-    };
+    let one_record = ReadLimits::new(1, BATCH_BYTES_MIN);
     let unfinished = sources.iter_mut().filter(|source| !source.is_at_end);
     let reads = unfinished.map(|source| async move {
         let batch = read(

@@ -13,8 +13,9 @@ use super::path;
 use crate::confirmation::{Confirmation, shorter_retention};
 use crate::documents::title;
 use crate::objects;
+use crate::streams::size_limit::{self, limit_of};
 
-/// Asks for each stream whose retention `manifests` would shorten.
+/// Asks for each stream whose retention `manifests` would shorten, or whose oldest records they would drop.
 pub(super) async fn confirm_retentions(
     kinesis: &Kinesis,
     manifests: &[Value],
@@ -33,6 +34,12 @@ pub(super) async fn confirm_retentions(
         .await
         .map_err(objects::explain)?;
     for object in planned.objects {
+        if object.kind == Kind::DataStream
+            && let Some(current) = &object.current
+        {
+            let after = object.manifest.as_ref().and_then(limit_of);
+            size_limit::confirm(&object.name, limit_of(current), after, confirmation)?;
+        }
         if object.kind == Kind::DataStream
             && let Some(before) = object.current.as_ref().and_then(retention_hours)
             && let Some(after) = object.manifest.as_ref().and_then(retention_hours)

@@ -3,7 +3,6 @@
 use std::collections::HashSet;
 
 use anabranch_client::KeyOrder;
-use anabranch_shard_api::messages::STORAGE_LOW_MESSAGE;
 use anabranch_wire::ErrorKind;
 use anabranch_wire::shapes::{PutRecordsRequestEntry, PutRecordsResultEntry};
 
@@ -106,9 +105,8 @@ impl Batch {
             } else {
                 let code = result.error_code.as_deref().unwrap_or("no sequence number");
                 let message = result.error_message.as_deref().unwrap_or_default();
-                record.may_be_written |= code
-                    != ErrorKind::ProvisionedThroughputExceededException.name()
-                    && message != STORAGE_LOW_MESSAGE;
+                record.may_be_written |=
+                    code != ErrorKind::ProvisionedThroughputExceededException.name();
                 failed_keys.insert(record.key().to_owned());
                 settled.failed += 1;
                 settled

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anabranch_client::command::group_digits;
 use anabranch_client::{Kinesis, Operation, rfc3339};
+use anabranch_domain::size::bytes_text;
 use anabranch_status::shapes::{Size, StreamDetails, StreamStatus};
 use anabranch_wire::Timestamp;
 use serde_json::{Value, json};
@@ -74,15 +75,6 @@ pub(super) fn as_json(size: &Size) -> Value {
 
 fn oldest_record(size: &Size) -> Option<String> {
     Some(rfc3339(Timestamp(size.oldest_record_at?.try_into().ok()?)))
-}
-
-fn bytes_text(bytes: u64) -> String {
-    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
-    let Some((unit, shift)) = units.into_iter().find(|&(_, shift)| bytes >> shift > 0_u64) else {
-        return format!("{bytes} B");
-    };
-    let tenths: u128 = (u128::from(bytes) * 10) >> shift;
-    format!("{}.{} {unit}", tenths / 10, tenths % 10)
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ const OF_KUBERNETES: &str = "\
 const OF_RESOURCES: &str = "\
     adjacentShardId bucket children closedAt compression consumerARN consumerName created days decode deletionPolicy \
     disruptionBudget durability endingSequenceNumber expiredBefore format from index keptUntil lag lastDecisionAt leader \
-    learners load localRetention maxAge maxRecordSize mode nextMergeAt openedAt parents period pods pool queueARN queueId \
+    learners load localRetention maxAge maxRecordSize maxSize whenFull mode nextMergeAt openedAt parents period pods pool queueARN queueId \
     queueName rate readBytesPerSecond readCallsPerSecond recordDistribution region replicas resolveAfter retention selectPolicy \
     shardId shardLevelMetrics size sizeLimit strategy stream streamARN streamName streamUid table throttled timeZone \
     timeout timestamp topologySpread trigger tumblingWindow visibilityTimeout voters window writeBytesPerSecond \

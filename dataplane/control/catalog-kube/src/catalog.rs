@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::autoscaler::ScalingReport;
+use anabranch_catalog::manifests::SizeLimit;
 use anabranch_catalog::manifests::api::ObjectName;
 use anabranch_catalog::manifests::{Origin, ShardSettings, StreamSettings};
 use anabranch_catalog::{
@@ -180,6 +181,10 @@ impl StatusSource for KubernetesCatalog {
         object.map_or(defaults, |object| {
             effective_limits(object.spec.shard_limits, defaults)
         })
+    }
+
+    fn size_limit(&self, stream: &Stream) -> Option<SizeLimit> {
+        StreamSettings::size_limit_of(stream)
     }
 
     fn rejection(&self, stream: &Stream) -> Option<String> {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_crds::data_stream::SizeLimit;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{StreamName, StreamUid};
@@ -46,6 +47,9 @@ pub trait StatusSource: Send + Sync + 'static {
 
     /// The limits of each shard of `stream`. `defaults` apply where its manifest sets none.
     fn limits_of(&self, stream: &Stream, defaults: ShardLimits) -> ShardLimits;
+
+    /// The maximum size of `stream`. Every put calls this.
+    fn size_limit(&self, stream: &Stream) -> Option<SizeLimit>;
 
     /// Why the manifest of the stream is not applied, if the operator has rejected it.
     fn rejection(&self, stream: &Stream) -> Option<String>;
@@ -129,6 +133,10 @@ impl StatusSource for LocalStatus {
     /// The shards of a single server know the limits of their manifests themselves.
     fn limits_of(&self, _stream: &Stream, defaults: ShardLimits) -> ShardLimits {
         defaults
+    }
+
+    fn size_limit(&self, stream: &Stream) -> Option<SizeLimit> {
+        self.files.load().size_limit(stream)
     }
 
     /// A single server does not start with an invalid manifest.

@@ -67,6 +67,7 @@ pub mod sequence_number;
 pub mod shard_id;
 pub mod shard_state;
 pub mod size;
+pub mod size_limit;
 pub mod throttle;
 pub mod tiering;
 pub mod time;

@@ -87,6 +87,16 @@ impl StreamSize {
     }
 }
 
+/// A size for people, such as `1.5 GiB`.
+pub fn bytes_text(bytes: u64) -> String {
+    let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
+    let Some((unit, shift)) = units.into_iter().find(|&(_, shift)| bytes >> shift > 0_u64) else {
+        return format!("{bytes} B");
+    };
+    let tenths: u128 = (u128::from(bytes) * 10) >> shift;
+    format!("{}.{} {unit}", tenths / 10, tenths % 10)
+}
+
 #[cfg(test)]
 mod tests {
     use std::ops::Range;

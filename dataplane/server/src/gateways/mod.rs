@@ -109,6 +109,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         metrics: Metrics::register(metrics)?,
         subscriptions: Subscriptions::new(parts.subscriptions_max),
         responses: ResponseBudget::new(parts.response_bytes_max),
+        size_limits: anabranch_gateway::SizeLimits::default(),
         offers_tables: parts.offers_tables,
         calls: parts.calls,
         lags: LagCache::default(),
@@ -121,11 +122,19 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
     }))
 }
 
-/// Starts the tasks that open new queues, remove the metrics of deleted streams, and end the subscriptions at a stop.
+/// Starts the tasks that open new queues, remove the metrics of deleted streams, bound the sizes of streams, and end stalled
+/// responses and the subscriptions at a stop.
 pub fn follow_catalog(services: &Arc<Services>, process: &Process) {
     let removing =
         series_gc::remove_deleted_series(Arc::clone(services), process.background.stop_token());
     process.background.spawn("metric cleanup", removing);
+
+    let enforcing = anabranch_gateway::enforce_size_limits(Arc::clone(services));
+    process.background.spawn("size limits", enforcing);
+
+    let ending = Arc::clone(services);
+    let ending = async move { ending.responses.end_stalled().await };
+    process.background.spawn("stalled responses", ending);
 
     let opening = Arc::clone(&services.queues).run(process.requests.stop_token());
     process.requests.spawn_graceful("queue opening", opening);

@@ -21,7 +21,8 @@ pub(super) const FORMAT: &str = "FORMAT";
 const NEW_FORMAT: &str = "FORMAT.new";
 /// The root of an empty ext4 volume has it.
 pub(super) const LOST_AND_FOUND: &str = "lost+found";
-const NOT_COPIED: [&str; 6] = [
+const NOT_COPIED: [&str; 7] = [
+    anabranch_store_rocksdb::BALLAST,
     FORMAT,
     NEW_FORMAT,
     marker::FILE,

@@ -8,6 +8,7 @@ mod probes;
 mod purges;
 mod retention;
 mod scrubbing;
+mod space;
 mod tiering;
 
 use std::sync::Arc;
@@ -21,8 +22,8 @@ use anabranch_queue_state::RestoreQueues;
 use anabranch_queues::protocol::OPERATION;
 use anabranch_raft::Peers;
 use anabranch_shard::{
-    ServedShards, ShardLimits, ShardMetrics, ShardRegistry, StartCheck, StoreMetrics, StoredShard,
-    Throttles, erase_purged, expire_tokens, record_load_history,
+    ServedShards, ShardLimits, ShardMetrics, ShardRegistry, SpaceWatch, StartCheck, StoreMetrics,
+    StoredShard, Throttles, erase_purged, expire_tokens, record_load_history,
 };
 use anabranch_shard_api::{KeyFile, KeyRotation};
 use anabranch_state::LocalStates;
@@ -169,6 +170,10 @@ impl Shards {
         tasks.spawn_graceful("purges", purging);
         let erasing = erase_purged(Arc::clone(&self.registry), tasks.stop_token());
         tasks.spawn_graceful("erasure", erasing);
+
+        let space = SpaceWatch::new(Arc::clone(&self.registry), self.store_metrics.clone());
+        let watching = space::watch(Arc::clone(&maintenance.catalog), space);
+        tasks.spawn("free space", watching);
 
         let tiering = tiering::tier_periodically(
             maintenance.catalog,

@@ -99,19 +99,21 @@ fn retentions(
     retentions
 }
 
-/// Waits until a stream of `before` has another retention period.
+/// Waits until a stream has another retention period than in `before`, or drops records for its maximum size.
 async fn retention_changed(
     catalog: &dyn Catalog,
     versions: &mut watch::Receiver<u64>,
     before: &Snapshot,
 ) {
     while versions.changed().await.is_ok() {
-        let newest = catalog.snapshot();
-        let is_changed = |stream: &Arc<Stream>| {
-            let newer = newest.streams.get(&stream.name);
-            newer.is_some_and(|newer| newer.retention_hours != stream.retention_hours)
+        let is_changed = |stream: &Arc<Stream>| match before.streams.get(&stream.name) {
+            Some(older) => {
+                older.retention_hours != stream.retention_hours
+                    || older.dropped_before() != stream.dropped_before()
+            }
+            None => stream.dropped_before() != Timestamp::EPOCH,
         };
-        if before.streams.values().any(is_changed) {
+        if catalog.snapshot().streams.values().any(is_changed) {
             return;
         }
         // Each comparison visits all streams.
@@ -211,7 +213,9 @@ impl Horizons {
 
             // A shard younger than the retention period contains nothing to trim, unless a wrong clock made it so young.
             let young = horizon..=now.plus(CLOCK_SKEW_MAX);
-            let old_enough = local().filter(|shard| !young.contains(&shard.created));
+            let drops = stream.dropped_before() > horizon;
+            let old_enough = local().filter(|shard| drops || !young.contains(&shard.created));
+            let horizon = horizon.max(stream.dropped_before());
             targets
                 .expired
                 .extend(old_enough.map(|shard| RetentionTarget {

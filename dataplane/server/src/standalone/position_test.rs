@@ -34,8 +34,10 @@ async fn call(components: &Components, action: Action, input: &Value) -> Result<
     let request = decode(action, Codec::Json, &input.to_string().into()).unwrap();
     let answer = dispatch(services, &caller, Codec::Json, request, Client::default()).await;
     match answer.map_err(|error| error.kind)? {
-        OperationOutput::Body(body) => Ok(serde_json::from_slice(&body).unwrap_or_default()),
-        OperationOutput::EventStream(_) => panic!("{action} answers with events"),
+        OperationOutput::Body(body) | OperationOutput::Records(_, body) => {
+            Ok(serde_json::from_slice(&body).unwrap_or_default())
+        }
+        OperationOutput::EventStream(..) => panic!("{action} answers with events"),
     }
 }
 
@@ -71,7 +73,7 @@ async fn a_number_is_not_accepted_while_its_record_cannot_be_read() {
         .unwrap();
     start["ShardIteratorType"] = json!("AFTER_SEQUENCE_NUMBER");
     start["StartingSequenceNumber"] = put["SequenceNumber"].clone();
-    store.set(DiskMode::FailsScans);
+    store.set(DiskMode::FailsScansAndHeads);
     let failed = call(&server, Action::GetShardIterator, &start).await;
     assert_eq!(failed, Err(ErrorKind::InternalFailure));
     store.set(DiskMode::Normal);

@@ -125,10 +125,7 @@ async fn read(
     shard: &Shard,
     ordinal: u64,
 ) -> Option<Checkpointed> {
-    let limits = ReadLimits {
-        records_max: 1,
-        bytes_max: 1 << 20,
-    };
+    let limits = ReadLimits::new(1, 1 << 20);
     let from = ReadFrom::Ordinal(ordinal);
     let reading = shards.read(stream, shard, from, limits, Reader::Search);
     let batch = timeout(READ_TIMEOUT, reading).await.ok()?.ok()?;

@@ -179,10 +179,7 @@ impl Log<'_> {
         }
 
         // A read also repairs the entry, and confirms the end of the log.
-        let one = ReadLimits {
-            records_max: 1,
-            bytes_max: 1,
-        };
+        let one = ReadLimits::new(1, 1);
         let from = ReadFrom::Ordinal(ordinal);
         let reading = self
             .shards

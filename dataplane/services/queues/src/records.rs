@@ -120,10 +120,7 @@ impl RecordCache {
         ordinal: u64,
         records_max: usize,
     ) -> Result<Found, ReadError> {
-        let limits = ReadLimits {
-            records_max,
-            bytes_max: BLOCK_BYTES_MAX,
-        };
+        let limits = ReadLimits::new(records_max, BLOCK_BYTES_MAX);
         let mut from = ReadFrom::Ordinal(ordinal);
         loop {
             let batch = shards

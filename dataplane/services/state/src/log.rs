@@ -100,10 +100,7 @@ async fn read(
     ordinal: u64,
     records_max: usize,
 ) -> Result<ReadBatch, ReadError> {
-    let limits = ReadLimits {
-        records_max,
-        bytes_max: READ_BYTES_MAX,
-    };
+    let limits = ReadLimits::new(records_max, READ_BYTES_MAX);
     shard.read(ReadFrom::Ordinal(ordinal), limits).await
 }
 

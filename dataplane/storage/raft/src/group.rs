@@ -178,6 +178,10 @@ impl Group {
         replica.is_none_or(|replica| replica.look(Replica::is_fully_replicated))
     }
 
+    pub fn room(&self) -> crate::Room {
+        crate::Room::of(&self.0)
+    }
+
     /// Whether a message of another replica arrived within the last `duration`.
     pub fn had_message_within(&self, duration: Duration) -> bool {
         let last = self.0.leader_watch.lock().last_message_at;

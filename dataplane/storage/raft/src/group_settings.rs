@@ -8,7 +8,7 @@ use anabranch_process::Clock;
 use crate::pod_loop::Loops;
 use crate::term_clock::TermClock;
 use crate::transport::disk::DiskWatch;
-use crate::{Damage, FollowerThrottle, Peers};
+use crate::{Damage, FollowerThrottle, Peers, VolumeRoom};
 
 /// What all groups of a process share. Their logs are in one store.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub struct GroupSettings {
     pub damage: Arc<Damage>,
     /// Limits what is sent to lagging followers.
     pub follower_throttle: Arc<FollowerThrottle>,
+    /// The shards whose entries fit on the volume.
+    pub room: Arc<VolumeRoom>,
     pub(crate) disk: Arc<DiskWatch>,
     pub(crate) loops: Arc<Loops>,
     pub(crate) term_clock: TermClock,
@@ -58,6 +60,7 @@ impl GroupSettings {
             peers,
             damage: Arc::default(),
             follower_throttle: Arc::new(follower_throttle),
+            room: Arc::default(),
             disk: Arc::default(),
             loops: Arc::default(),
             term_clock: TermClock::default(),

@@ -74,6 +74,17 @@ impl LeadershipTransfer<'_> {
         Err(LogError::LeadershipNotTransferred(reason))
     }
 
+    /// Transfers the leadership to a voter whose volume has room, if one says so in time.
+    pub async fn to_room(self) -> Result<(), LogError> {
+        Lifecycle(self.0).start().await?;
+        let replica = self.0.replica().ok_or(LogError::Reloading)?;
+        let deadline = Instant::now() + self.0.settings.timeout(TRANSFER_TIMEOUT, 1);
+        let target = replica.wait_for(deadline, Replica::voter_with_room).await;
+        let reason = "no other voter has room";
+        self.to(target.ok_or(LogError::LeadershipNotTransferred(reason))?)
+            .await
+    }
+
     fn is_proven(self, replica: &Replica, node: u64) -> bool {
         let peers = self.0.settings.peers.as_ref();
         let known = peers.zip(replica.members().pod_of(node));

@@ -41,7 +41,7 @@ pub use interface::error::{AppendError, ReadError, Retry};
 pub use interface::position::{ReadFrom, ReadLimits, Resume};
 pub use interface::problems::ServerProblem;
 pub use interface::put::{Attempt, KeyedRecord, Put, PutPart};
-pub use interface::read_batch::{ReadBatch, StoredRecord};
+pub use interface::read_batch::{OversizedEntry, ReadBatch, StoredRecord};
 pub use interface::replica_selector::ReplicaSelector;
 pub use interface::results::{Appended, ShardSummary, Unread};
 pub use interface::shard_logs::{LogsError, ShardLogs, ShardTarget};

@@ -20,11 +20,6 @@ use crate::interface::shard_ref::OwnedShardRef;
 use crate::proto as pb;
 use crate::{AppendError, Freshness, ReadError, Retry, ShardTraffic, StateError};
 
-/// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` recognises this text, because
-/// AWS's result has no field for "nothing was written", and SDKs must see the code `InternalFailure`.
-pub const STORAGE_LOW_MESSAGE: &str =
-    "The record was not written: free disk space is below the reserve.";
-
 /// A message that violates the protocol, with the name of the invalid field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message: {0}")]
@@ -289,9 +284,11 @@ pub fn freshness_from(freshness: pb::Freshness) -> Freshness {
 }
 
 pub fn limits_from(request: &pb::ReadRequest) -> ReadLimits {
+    let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     ReadLimits {
-        records_max: usize::try_from(request.records_max).unwrap_or(usize::MAX),
-        bytes_max: usize::try_from(request.bytes_max).unwrap_or(usize::MAX),
+        records_max: size(request.records_max.into()),
+        bytes_max: size(request.bytes_max),
+        entry_bytes_max: request.entry_bytes_max.map_or(usize::MAX, size),
     }
 }
 
@@ -327,6 +324,11 @@ pub fn batch_to(batch: &ReadBatch) -> pb::Batch {
         slices: slices.collect(),
         next: Some(resume_to(batch.next)),
         high_watermark: Some(high_watermark_to(batch.high_watermark)),
+        oversized: batch.oversized.map(|entry| pb::OversizedEntry {
+            bytes: entry.bytes as u64,
+            ordinal: entry.ordinal,
+            arrival_ms: entry.arrival.as_millis(),
+        }),
     }
 }
 
@@ -362,12 +364,13 @@ pub fn batch_from(
         })
     });
     let verified = slices.collect::<Result<Vec<_>, EntryError>>()?;
-    Ok(ReadBatch::from_slices(
-        resume_from(next),
-        high_watermark,
-        verified,
-        keys,
-    )?)
+    let mut decoded = ReadBatch::from_slices(resume_from(next), high_watermark, verified, keys)?;
+    decoded.oversized = batch.oversized.map(|entry| crate::OversizedEntry {
+        bytes: usize::try_from(entry.bytes).unwrap_or(usize::MAX),
+        ordinal: entry.ordinal,
+        arrival: Timestamp::from_millis(entry.arrival_ms),
+    });
+    Ok(decoded)
 }
 
 pub fn refused(reason: pb::refused::Reason, text: impl std::fmt::Display) -> pb::Refused {

@@ -8,6 +8,7 @@ mod batch_window;
 mod factory;
 mod purge;
 pub(crate) mod restart_backoff;
+mod room;
 mod running_groups;
 mod tail;
 
@@ -44,6 +45,7 @@ use crate::pod::shared::Shared;
 use crate::read::locate;
 use crate::retention::expiry::Expiry;
 use crate::retention::oldest::OldestRecord;
+use crate::retention::spans::OldestSpans;
 use crate::retention::trim;
 use crate::tier::SlowRead;
 use crate::{ControlError, Trimmed, tier};
@@ -57,8 +59,11 @@ pub struct ShardHandle {
     /// A copy of [`Actor::is_batching`] that can be read without the actor's lock.
     is_batching: AtomicBool,
     has_load_failed: AtomicBool,
+    /// Whether the leadership is on its way to a replica with room.
+    is_handing_over: AtomicBool,
     expiry: Expiry,
     pub(crate) oldest: OldestRecord,
+    pub(crate) spans: OldestSpans,
     shared: Arc<Shared>,
     running_groups: Arc<RunningGroups>,
     batch_window: Arc<BatchWindow>,
@@ -175,12 +180,17 @@ impl ShardHandle {
         }
     }
 
-    fn admit(&self, first_ordinal: Option<u64>, append: &Append) -> Result<Permit, AppendError> {
+    fn admit(
+        self: &Arc<Self>,
+        first_ordinal: Option<u64>,
+        append: &Append,
+    ) -> Result<Permit, AppendError> {
         let bytes = append.stored_len();
         if !fits(append, bytes) {
             return Err(AppendError::TooLarge);
         }
         self.check_not_resigned()?;
+        self.check_room()?;
         // The store must refuse before the append gets a position in the log. A later refusal would leave a gap.
         let admitted = match first_ordinal {
             Some(_) => self.shared.store.admits_state(bytes),
@@ -280,7 +290,6 @@ impl ShardHandle {
     ) -> Result<ReadBatch, ReadError> {
         self.group.note_reader();
         let resume = self.locate(from).await?;
-        let (limits, _running) = self.shared.budget.share_read(limits);
         let mut attempts = RepairAttempts::default();
         loop {
             match tier::read(&self.shared, self.journal(), resume, limits, if_slow).await {

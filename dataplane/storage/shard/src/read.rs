@@ -101,6 +101,13 @@ fn read_disk(
     turn: &Turn,
     batch: &mut ReadBatch,
 ) -> Result<bool, LogError> {
+    // An entry can have many megabytes, so its header decides whether it is read. The scan reports a damaged one.
+    if limits.entry_bytes_max < usize::MAX
+        && let Ok(Some(header)) = journal.envelope(batch.next.log_index)
+        && batch.ends_before(&header, limits)
+    {
+        return Ok(true);
+    }
     let range = LogKey::between(
         journal.shard(),
         batch.next.log_index,

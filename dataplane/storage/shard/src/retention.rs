@@ -4,6 +4,7 @@ pub(crate) mod erasure;
 pub(crate) mod expiry;
 pub(crate) mod oldest;
 pub(crate) mod rules;
+pub(crate) mod spans;
 pub(crate) mod trim;
 
 use std::collections::HashMap;

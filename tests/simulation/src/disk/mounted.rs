@@ -203,9 +203,12 @@ impl Store for MountedDisk {
 
     fn usage(&self) -> Result<Usage, StoreError> {
         let is_full = self.image.condition().is_full;
+        let free_bytes = if is_full { 0 } else { u64::MAX };
         Ok(Usage {
             disk_bytes: 0,
-            free_bytes: if is_full { 0 } else { u64::MAX },
+            free_bytes,
+            room_bytes: free_bytes,
+            has_room_for_state: !is_full,
             reserve_bytes: RESERVE_BYTES,
             reserve: if is_full {
                 Reserve::Low

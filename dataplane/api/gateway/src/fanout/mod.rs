@@ -6,6 +6,7 @@ mod changed_positions;
 mod positions;
 mod push;
 mod rate_limit;
+mod shared_frames;
 mod slots;
 
 pub use positions::store_positions;

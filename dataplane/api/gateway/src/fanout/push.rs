@@ -2,7 +2,8 @@
 //!
 //! Sends records as soon as they are available, within the rate limit, and an empty event after five seconds without records.
 //! Ends after five minutes, at the end of the shard, when the process stops, or when another subscription replaces this one.
-//! The next records are read only after the client has received the previous ones, so a slow client needs little memory.
+//! The next records are read only after the client has received the previous ones. A subscription that waits for memory holds no
+//! records, and reads them again afterwards.
 //! Source: <https://docs.aws.amazon.com/kinesis/latest/APIReference/API_SubscribeToShard.html>
 
 use std::io;
@@ -13,6 +14,8 @@ use std::time::Duration;
 use anabranch_consumers::Lease;
 use anabranch_domain::SequenceNumber;
 use anabranch_domain::catalog::{Consumer, Shard, Stream as KinesisStream};
+use anabranch_net::HeldUntilSent;
+use anabranch_process::Holder;
 use anabranch_shard_api::{
     FEED_BYTES_MAX, Freshness, ReadBatch, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector,
     Resume,
@@ -29,9 +32,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use super::Slot;
+use super::shared_frames::{Frame, FrameKey, SharedFrame};
 use crate::fanout::rate_limit::RateLimit;
 use crate::request::records::Recipient;
 use crate::request::{position, records};
+use crate::response_budget::{ReadMemory, ResponseMemory, SMALL_RESPONSE_BYTES};
 use crate::services::Services;
 
 /// The frames of one subscription.
@@ -46,10 +51,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const EVENT_BYTES_MAX: usize = 1 << 20;
 const EVENT_RECORDS_MAX: usize = 10_000;
 /// What a shard pod may push to a waiting subscription. It is not reserved, because even a full budget grants this much.
-const CREDIT: ReadLimits = ReadLimits {
-    records_max: EVENT_RECORDS_MAX,
-    bytes_max: FEED_BYTES_MAX,
-};
+const CREDIT: ReadLimits = ReadLimits::new(EVENT_RECORDS_MAX, FEED_BYTES_MAX);
 
 /// The parameters of one subscription.
 pub(crate) struct Push {
@@ -71,6 +73,7 @@ pub(crate) struct Push {
 
 struct PushState {
     push: Push,
+    holder: Holder,
     rate_limit: RateLimit,
     next: Resume,
     /// Whether a read would probably find nothing. Waiting for records first then saves a call to the shard pod.
@@ -89,9 +92,8 @@ enum Stage {
     Ended,
 }
 
-/// The reason for the next frame.
-enum Event {
-    Records(ReadBatch),
+/// Why a subscription ends before its shard does.
+enum End {
     Replaced,
     StreamDeleted,
     ConsumerDeregistered,
@@ -99,11 +101,23 @@ enum Event {
     Expired,
 }
 
+/// Why a batch has no frame.
+enum NotEncoded {
+    /// The frame needs this many bytes.
+    NoMemory(usize),
+    Damaged,
+}
+
 impl Push {
+    pub(crate) fn holder(&self) -> Holder {
+        Holder::group(&self.stream.name).member(&self.consumer.name)
+    }
+
     /// The frames of the response. Each frame is created after the client has received the previous one.
     pub(crate) fn into_stream(self) -> EventStream {
         let now = Instant::now();
         let state = PushState {
+            holder: self.holder(),
             rate_limit: RateLimit::new(),
             next: self.from,
             waits_before_read: false,
@@ -169,20 +183,52 @@ impl PushState {
             }
             Stage::Pushing => {
                 let stopping = self.stopping.clone();
-                let event = stopping.run_until_cancelled(self.next_event()).await;
-                self.frame(event.unwrap_or(Event::Expired)).await
+                let pushed = stopping.run_until_cancelled(self.next_event()).await;
+                let pushed = pushed.unwrap_or(Err(End::Expired));
+                pushed.map_or_else(|end| self.last_frame(&end), Some)
             }
             Stage::Ended => None,
         }
     }
 
-    /// Waits for the next event.
-    async fn next_event(&mut self) -> Event {
+    /// Waits for the next event, and for its memory.
+    async fn next_event(&mut self) -> Result<Bytes, End> {
+        let services = Arc::clone(&self.push.services);
+        let mut room = None;
+        loop {
+            let (batch, memory) = self.next_batch(&services).await?;
+            let bytes = match self.event_frame(&batch, room.take()).await {
+                Ok(frame) => return Ok(frame),
+                Err(NotEncoded::Damaged) => return Err(End::Failed),
+                Err(NotEncoded::NoMemory(bytes)) => bytes,
+            };
+            drop((batch, memory));
+            self.waits_before_read = false;
+            let waiting = services.responses.reserve(self.holder, bytes);
+            room = Some(Box::pin(self.unless_ended(waiting)).await?);
+        }
+    }
+
+    /// Waits for memory only as long as the subscription lasts.
+    async fn unless_ended<T>(&self, waiting: impl Future<Output = T>) -> Result<T, End> {
+        tokio::select! {
+            biased;
+            result = waiting => Ok(result),
+            () = self.push.slot.replaced() => Err(End::Replaced),
+            () = sleep_until(self.ends) => Err(End::Expired),
+        }
+    }
+
+    /// Waits for the records of the next event. Also returns the memory of their read, unless a shard pod has pushed them.
+    async fn next_batch<'a>(
+        &mut self,
+        services: &'a Services,
+    ) -> Result<(ReadBatch, Option<ReadMemory<'a>>), End> {
         if self.push.slot.is_replaced() {
-            return Event::Replaced;
+            return Err(End::Replaced);
         }
         if Instant::now() >= self.ends {
-            return Event::Expired;
+            return Err(End::Expired);
         }
         let due = self.heartbeat.min(self.ends);
         let ready_at = self.rate_limit.ready_at();
@@ -190,27 +236,25 @@ impl PushState {
         if ready_at > Instant::now() {
             tokio::select! {
                 biased;
-                () = self.push.slot.replaced() => return Event::Replaced,
+                () = self.push.slot.replaced() => return Err(End::Replaced),
                 () = sleep_until(ready_at.min(due)) => {}
             }
         }
         // Reads from memory never wait, so they have to give other tasks a turn.
         tokio::task::coop::consume_budget().await;
-        if let Some(event) = self.deleted() {
-            return event;
-        }
+        self.check_exists()?;
         loop {
             let mut pushed = None;
             if self.waits_before_read {
                 let push = &self.push;
                 let (stream, shard) = (&push.stream, &push.shard);
-                let shards = &push.services.shards;
+                let shards = &services.shards;
                 let waiting =
                     shards.wait_for_records(&push.selector, stream, shard, self.next, CREDIT, due);
                 tokio::select! {
                     biased;
-                    () = push.slot.replaced() => return Event::Replaced,
-                    batch = waiting => pushed = batch,
+                    () = push.slot.replaced() => return Err(End::Replaced),
+                    batch = waiting => pushed = batch.filter(|it| it.oversized.is_none()),
                 }
             }
             // A heartbeat means that there are no newer records, so it needs a current read. Records need not wait for
@@ -221,52 +265,53 @@ impl PushState {
                 Freshness::Leading
             };
             self.rate_limit.begin_read();
-            let read = match pushed {
-                Some(batch) => Ok(batch),
-                None => self.read(freshness).await,
-            };
-            let batch = match read {
-                Ok(batch) => batch,
-                // A deleted stream or consumer explains the read error.
-                Err(event) => return self.deleted().unwrap_or(event),
+            let (batch, memory) = match pushed {
+                Some(batch) => (batch, None),
+                None => match self.read(services, freshness).await {
+                    Ok((batch, memory)) => (batch, Some(memory)),
+                    // A deleted stream or consumer explains the read error.
+                    Err(end) => return self.check_exists().and(Err(end)),
+                },
             };
             self.waits_before_read =
                 (batch.is_at_end() || batch.is_empty()) && !batch.is_at_end_of_closed();
-            let push = &self.push;
             if batch.is_at_end_of_closed() {
-                position::wait_for_end(&push.services, &push.stream, push.shard.id).await;
-                if let Some(event) = self.deleted() {
-                    return event;
-                }
+                position::wait_for_end(services, &self.push.stream, self.push.shard.id).await;
+                self.check_exists()?;
             }
             if !batch.is_empty() || self.is_last(&batch) || freshness == Freshness::Current {
-                return Event::Records(batch);
+                return Ok((batch, memory));
             }
             self.next = batch.next;
         }
     }
 
-    async fn read(&mut self, freshness: Freshness) -> Result<ReadBatch, Event> {
-        let push = &mut self.push;
-        let memory = push.services.responses.reserve(EVENT_BYTES_MAX);
-        let limits = ReadLimits {
-            records_max: EVENT_RECORDS_MAX,
-            bytes_max: memory.bytes,
-        };
+    async fn read<'a>(
+        &mut self,
+        services: &'a Services,
+        freshness: Freshness,
+    ) -> Result<(ReadBatch, ReadMemory<'a>), End> {
+        let wanted = ReadLimits::new(EVENT_RECORDS_MAX, EVENT_BYTES_MAX);
+        let mut memory = services.responses.begin_read(self.holder, wanted);
         let from = ReadFrom::Resume(self.next);
-        let shards = &push.services.shards;
-        let selector = &mut push.selector;
-        let stream = &push.stream;
-        let shard = &push.shard;
         let mode = ReadMode {
             reader: Reader::FanOut,
             freshness,
         };
-        let read = shards.follow(selector, stream, shard, from, limits, mode);
-        read.await.map_err(|failed| {
-            error!(shard = %push.shard.id, %failed, "cannot read records for a subscription");
-            Event::Failed
-        })
+        loop {
+            let push = &mut self.push;
+            let (stream, shard) = (&push.stream, &push.shard);
+            let limits = memory.limits();
+            let read =
+                (services.shards).follow(&mut push.selector, stream, shard, from, limits, mode);
+            let batch = read.await.map_err(|failed| {
+                error!(shard = %shard.id, %failed, "cannot read records for a subscription");
+                End::Failed
+            })?;
+            if self.unless_ended(memory.accepts(&batch)).await? {
+                return Ok((batch, memory));
+            }
+        }
     }
 
     /// Whether the event of `batch` ends the shard and names its children.
@@ -276,36 +321,28 @@ impl PushState {
             && position::has_ended(&push.services.snapshot(), &push.stream, push.shard.id)
     }
 
-    /// The final event if the stream was deleted or the consumer deregistered, even if a new one has the same name.
-    fn deleted(&self) -> Option<Event> {
+    /// Fails if the stream was deleted or the consumer deregistered, even if a new one has the same name.
+    fn check_exists(&self) -> Result<(), End> {
         let push = &self.push;
         let snapshot = push.services.snapshot();
-        let Some(stream) = snapshot.still_serving(&push.stream) else {
-            return Some(Event::StreamDeleted);
-        };
+        let stream = snapshot.still_serving(&push.stream);
+        let stream = stream.ok_or(End::StreamDeleted)?;
         if !push.consumer.is_registered() {
-            return None;
+            return Ok(());
         }
         let consumer = stream.consumers.get(&push.consumer.name);
         let is_registered = consumer.is_some_and(|newest| newest.created == push.consumer.created);
-        (!is_registered).then_some(Event::ConsumerDeregistered)
+        is_registered.then_some(()).ok_or(End::ConsumerDeregistered)
     }
 
-    /// Creates the frame of an event.
-    async fn frame(&mut self, event: Event) -> Option<Bytes> {
-        match event {
-            Event::Records(batch) => {
-                let bytes =
-                    RecordsEncoder::estimate(self.push.codec, batch.len(), batch.stored_bytes());
-                let _room = self.push.services.responses.hold(bytes);
-                let frame = self.event_frame(&batch).await;
-                Some(self.push.services.responses.count(frame))
-            }
-            Event::Expired => {
+    /// The frame that tells the client of the end, if there is one.
+    fn last_frame(&mut self, end: &End) -> Option<Bytes> {
+        match end {
+            End::Expired => {
                 self.stage = Stage::Ended;
                 None
             }
-            Event::Replaced => {
+            End::Replaced => {
                 let push = &self.push;
                 let message = format!(
                     "Another active subscription exists for this consumer: {}:{}:{}:{}",
@@ -316,46 +353,99 @@ impl PushState {
                 );
                 Some(self.error_frame(ErrorKind::ResourceInUseException, &message))
             }
-            Event::StreamDeleted => Some(self.error_frame(
+            End::StreamDeleted => Some(self.error_frame(
                 ErrorKind::ResourceNotFoundException,
                 "The stream of this subscription was deleted.",
             )),
-            Event::ConsumerDeregistered => Some(self.error_frame(
+            End::ConsumerDeregistered => Some(self.error_frame(
                 ErrorKind::ResourceNotFoundException,
                 "The consumer of this subscription was deregistered.",
             )),
-            Event::Failed => Some(self.failure_frame()),
+            End::Failed => Some(self.error_frame(
+                ErrorKind::InternalFailureException,
+                "Internal service failure.",
+            )),
         }
     }
 
-    async fn event_frame(&mut self, batch: &ReadBatch) -> Bytes {
-        let is_last = self.is_last(batch);
-        self.continuation = self.continuation_after(batch);
+    /// Moves the subscription past `batch`, and returns its frame. `room` is memory for which the subscription has waited.
+    async fn event_frame(
+        &mut self,
+        batch: &ReadBatch,
+        room: Option<ResponseMemory>,
+    ) -> Result<Bytes, NotEncoded> {
         let push = &self.push;
-        let event = SubscribeToShardEvent {
-            records: Vec::new(),
-            continuation_sequence_number: (!is_last)
-                .then(|| Text::from(self.continuation.text().as_str())),
-            millis_behind_latest: records::millis_behind_latest(batch, push.services.now()),
-            child_shards: is_last.then(|| self.child_shards()),
+        let millis_behind = records::millis_behind_latest(batch, push.services.now());
+        let key = FrameKey {
+            next_ordinal: batch.next.ordinal,
+            records: batch.len(),
+            codec: push.codec,
+            recipient: push.recipient,
+            continuation: self.continuation_after(batch),
+            is_last: self.is_last(batch),
+            seconds_behind: millis_behind.unsigned_abs().div_ceil(1_000),
         };
-        let mut frame = begin_subscribe_to_shard_event(push.codec);
-        let out = frame.buffer();
-        match records::encode(out, push.codec, &event, &push.shard, batch, push.recipient).await {
-            Ok(counted_bytes) => self.count_sent(batch, counted_bytes),
-            Err(damaged) => {
-                error!(shard = %push.shard.id, %damaged, "stored records are corrupt");
-                return self.failure_frame();
-            }
-        }
+        let bytes = RecordsEncoder::estimate(push.codec, batch.len(), batch.stored_bytes());
+        let encoding = || async {
+            let room = room.filter(|room| room.covers(bytes));
+            let room = room.or_else(|| push.services.responses.try_reserve(self.holder, bytes));
+            let room = room.ok_or(NotEncoded::NoMemory(bytes))?;
+            let mut frame = self.encode(batch, key, millis_behind).await?;
+            frame.bytes = room.hold(frame.bytes);
+            Ok(frame)
+        };
+        let frame = if bytes <= SMALL_RESPONSE_BYTES {
+            encoding().await?
+        } else {
+            let shared: SharedFrame = push.services.subscriptions.frames.get(push.shard.uid, key);
+            let mut frame = Box::pin(shared.get_or_try_init(encoding)).await?.clone();
+            frame.bytes = HeldUntilSent::new(shared).with(frame.bytes);
+            frame
+        };
+
+        self.count_sent(batch, frame.counted_bytes);
+        self.continuation = key.continuation;
         self.next = batch.next;
-        if is_last {
+        if key.is_last {
             self.push.set_position(Lease::SHARD_END.to_owned());
             self.stage = Stage::Ended;
         } else if !batch.is_empty() {
             self.push.set_position(self.continuation.to_string());
         }
-        frame.finish()
+        Ok(frame.bytes)
+    }
+
+    async fn encode(
+        &self,
+        batch: &ReadBatch,
+        key: FrameKey,
+        millis_behind_latest: i64,
+    ) -> Result<Frame, NotEncoded> {
+        let shard = &self.push.shard;
+        let event = SubscribeToShardEvent {
+            records: Vec::new(),
+            continuation_sequence_number: (!key.is_last)
+                .then(|| Text::from(key.continuation.text().as_str())),
+            millis_behind_latest,
+            child_shards: key.is_last.then(|| self.child_shards()),
+        };
+        let mut frame = begin_subscribe_to_shard_event(key.codec);
+        let encoding = records::encode(
+            frame.buffer(),
+            key.codec,
+            &event,
+            shard,
+            batch,
+            key.recipient,
+        );
+        let counted_bytes = encoding.await.map_err(|damaged| {
+            error!(shard = %shard.id, %damaged, "stored records are corrupt");
+            NotEncoded::Damaged
+        })?;
+        Ok(Frame {
+            bytes: frame.finish(),
+            counted_bytes,
+        })
     }
 
     /// Counts the event of `batch`, which decides when the next one is due.
@@ -383,13 +473,6 @@ impl PushState {
             _ => self.continuation,
         };
         before.continuation()
-    }
-
-    fn failure_frame(&mut self) -> Bytes {
-        self.error_frame(
-            ErrorKind::InternalFailureException,
-            "Internal service failure.",
-        )
     }
 
     fn child_shards(&self) -> Vec<anabranch_wire::shapes::ChildShard> {

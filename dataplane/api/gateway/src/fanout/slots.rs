@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::changed_positions::ChangedPositions;
+use super::shared_frames::SharedFrames;
 
 /// The minimum age at which a later call can replace a subscription.
 pub(crate) const REPLACEABLE_AGE: Duration = Duration::from_secs(5);
@@ -34,6 +35,7 @@ pub struct Subscriptions {
     open_max: usize,
     open: Mutex<OpenSubscriptions>,
     pub(super) positions: ChangedPositions,
+    pub(super) frames: SharedFrames,
     pub(super) stopping: CancellationToken,
 }
 
@@ -73,6 +75,7 @@ impl Subscriptions {
             open_max: subscriptions_max,
             open: Mutex::default(),
             positions: ChangedPositions::default(),
+            frames: SharedFrames::default(),
             stopping: CancellationToken::new(),
         })
     }

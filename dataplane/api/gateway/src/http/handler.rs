@@ -108,8 +108,9 @@ impl Gateway {
         let request = decode_within(action, Codec::Json, body, self.bounds)?;
         let client = Client::default();
         match operations::dispatch(&self.services, caller, Codec::Json, request, client).await? {
-            operations::OperationOutput::Body(body) => Ok(body),
-            operations::OperationOutput::EventStream(_) => Err(unknown()),
+            operations::OperationOutput::Body(body)
+            | operations::OperationOutput::Records(_, body) => Ok(body),
+            operations::OperationOutput::EventStream(..) => Err(unknown()),
         }
     }
 
@@ -284,7 +285,12 @@ async fn serve(gateway: Arc<Gateway>, request: Request<Body>, id: RequestId) -> 
         gateway.process(&parts, &head, body, &mut summary).await
     };
     let response = match result {
-        Ok((codec, output)) => respond::success(summary.action, codec, output),
+        Ok((codec, output)) => respond::success(
+            &gateway.services.responses.deliveries,
+            summary.action,
+            codec,
+            output,
+        ),
         Err(response) => respond::complete(response, &head),
     };
     let took = started.elapsed();

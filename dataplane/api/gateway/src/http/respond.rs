@@ -7,10 +7,13 @@ use anabranch_wire::{Action, Codec, service};
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, DATE, HeaderName, HeaderValue};
 use axum::http::{Response, StatusCode};
+use futures_util::stream;
 use jiff::fmt::rfc2822::DateTimePrinter;
 
 use super::RequestId;
-use crate::operations;
+use crate::deliveries::Deliveries;
+use crate::operations::OperationOutput;
+use crate::response_budget::SMALL_RESPONSE_BYTES;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const EXTENDED_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -25,30 +28,35 @@ const EVENT_STREAM: HeaderValue = HeaderValue::from_static("application/vnd.amaz
 
 /// The response of a successful operation.
 pub(crate) fn success(
+    deliveries: &Deliveries,
     action: Option<Action>,
     codec: Codec,
-    output: operations::OperationOutput,
+    output: OperationOutput,
 ) -> Response<Body> {
-    match output {
-        operations::OperationOutput::Body(bytes) => {
-            let length = HeaderValue::from(bytes.len());
-            let mut response = Response::new(Body::from(bytes));
-            let headers = response.headers_mut();
-            headers.insert(CONTENT_TYPE, HeaderValue::from_static(codec.content_type()));
-            headers.insert(CONTENT_LENGTH, length);
-            if action == Some(Action::PutRecords) {
-                headers.insert(KEY_ORDER, HeaderValue::from_static("kept"));
-            }
-            response
+    let (length, body) = match output {
+        OperationOutput::Records(holder, bytes) if bytes.len() > SMALL_RESPONSE_BYTES => (
+            bytes.len(),
+            deliveries.body(holder, stream::iter([Ok(bytes)])),
+        ),
+        OperationOutput::Body(bytes) | OperationOutput::Records(_, bytes) => {
+            (bytes.len(), Body::from(bytes))
         }
-        operations::OperationOutput::EventStream(stream) => {
-            let mut response = Response::new(Body::from_stream(stream));
+        OperationOutput::EventStream(holder, frames) => {
+            let mut response = Response::new(deliveries.body(holder, frames));
             let headers = response.headers_mut();
             headers.insert(CONTENT_TYPE, EVENT_STREAM);
             headers.insert(PROXY_BUFFERING, HeaderValue::from_static("no"));
-            response
+            return response;
         }
+    };
+    let mut response = Response::new(body);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(codec.content_type()));
+    headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
+    if action == Some(Action::PutRecords) {
+        headers.insert(KEY_ORDER, HeaderValue::from_static("kept"));
     }
+    response
 }
 
 /// An error, or the response of another service.

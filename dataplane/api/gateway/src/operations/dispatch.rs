@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_access::Caller;
 use anabranch_domain::StreamName;
+use anabranch_process::Holder;
 use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;
 use http::HeaderMap;
@@ -57,8 +58,10 @@ impl<'a> Client<'a> {
 pub enum OperationOutput {
     /// An encoded response body.
     Body(Bytes),
-    /// The frames of a `SubscribeToShard` response.
-    EventStream(EventStream),
+    /// An encoded response body with records, and the holder of its memory.
+    Records(Holder, Bytes),
+    /// The frames of a `SubscribeToShard` response, and the holder of their memory.
+    EventStream(Holder, EventStream),
 }
 
 /// How long a request for an unknown stream waits for an up-to-date catalog. With its usual three attempts, an SDK then
@@ -158,14 +161,21 @@ async fn execute(
             let output = get_shard_iterator::execute(services, input).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
-        Request::GetRecords(input) => get_records::execute(services, codec, input)
+        Request::GetRecords(input) => get_records::execute(services, codec, input).await,
+        Request::SubscribeToShard(input) => {
+            subscribe_to_shard::execute(services, codec, input).await
+        }
+        // Boxed, so that the futures of puts do not grow.
+        Request::ReceiveQueueRecords(input) => {
+            Box::pin(receive_queue_records::execute(services, codec, input)).await
+        }
+        Request::ReceiveDeadLetterQueueRecords(input) => {
+            Box::pin(receive_queue_records::execute_for_dead_letters(
+                services, codec, input,
+            ))
             .await
-            .map(OperationOutput::Body),
-        Request::SubscribeToShard(input) => subscribe_to_shard::execute(services, codec, input)
-            .await
-            .map(OperationOutput::EventStream),
+        }
         request if request.action().is_for_queue_records() => {
-            // Boxed, so that the futures of puts do not grow.
             let body = Box::pin(execute_for_queue(services, codec, request)).await?;
             Ok(OperationOutput::Body(body))
         }
@@ -182,12 +192,6 @@ async fn execute_for_queue(
     request: Request,
 ) -> Result<Bytes, ApiError> {
     match request {
-        Request::ReceiveQueueRecords(input) => {
-            receive_queue_records::execute(services, codec, input).await
-        }
-        Request::ReceiveDeadLetterQueueRecords(input) => {
-            receive_queue_records::execute_for_dead_letters(services, codec, input).await
-        }
         Request::AcknowledgeQueueRecords(input) => {
             settle_queue_records::acknowledge(services, codec, input).await
         }

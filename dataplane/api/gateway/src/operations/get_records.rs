@@ -7,12 +7,13 @@ use std::sync::Arc;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::iterator::{Position, ShardIterator};
 use anabranch_domain::{AccountId, ShardId, Timestamp};
+use anabranch_process::Holder;
 use anabranch_shard_api::{ReadBatch, ReadError, ReadLimits, Reader};
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput};
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind, RecordsEncoder};
-use bytes::Bytes;
 use tracing::error;
 
+use crate::operations::OperationOutput;
 use crate::request::position::FoundShard;
 use crate::request::records::Recipient;
 use crate::request::{addressing, checkpoint, position, put, records, shard_iterators};
@@ -29,7 +30,7 @@ pub(crate) async fn execute(
     services: &Services,
     codec: Codec,
     input: GetRecordsInput,
-) -> Result<Bytes, ApiError> {
+) -> Result<OperationOutput, ApiError> {
     let iterator = shard_iterators::open(services, &input.shard_iterator)?;
     if let Some(stream) = services.snapshot().streams.get(&iterator.stream) {
         position::wait_for_shard(services, Arc::clone(stream), iterator.shard).await?;
@@ -38,20 +39,32 @@ pub(crate) async fn execute(
     let now = services.now();
     put::refuse_dry_run(Action::GetRecords, input.dry_run)?;
     let request_limits = services.snapshot().limits.request;
-    let poll = services
-        .responses
-        .begin_poll(bytes_max(request_limits.get_records_bytes));
-    let limits = ReadLimits {
-        records_max: records_max(input.limit, request_limits.get_records_count),
-        bytes_max: poll.bytes_max,
-    };
+    let wanted = ReadLimits::new(
+        records_max(input.limit, request_limits.get_records_count),
+        bytes_max(request_limits.get_records_bytes),
+    );
     let from = checkpoint::start_of(services, &stream, &shard, &iterator).await?;
-    let read = services
-        .shards
-        .read(&stream, &shard, from, limits, Reader::Polling);
-    let batch = read
-        .await
-        .map_err(|refused| refuse(services, &stream, &shard, &refused))?;
+    let holder = Holder::group(&stream.name);
+    let overloaded = || {
+        services.overloaded(
+            ErrorKind::ProvisionedThroughputExceededException,
+            "responses",
+        )
+    };
+    let mut memory = services.responses.begin_read(holder, wanted);
+    let batch = loop {
+        let read = (services.shards).read(&stream, &shard, from, memory.limits(), Reader::Polling);
+        let batch = read
+            .await
+            .map_err(|refused| refuse(services, &stream, &shard, &refused))?;
+        if memory
+            .accepts_in_time(&batch)
+            .await
+            .ok_or_else(overloaded)?
+        {
+            break batch;
+        }
+    };
     if batch.is_at_end_of_closed() {
         position::wait_for_end(services, &stream, shard.id).await;
     }
@@ -61,10 +74,8 @@ pub(crate) async fn execute(
     let output = output_without_records(services, &stream, &shard, &batch, now);
     let record_bytes = usize::try_from(batch.counted_bytes()).expect("the records are in memory");
     let bytes = RecordsEncoder::estimate(codec, batch.len(), record_bytes);
-    let Some(room) = services.responses.admit(bytes) else {
-        let kind = ErrorKind::ProvisionedThroughputExceededException;
-        return Err(services.overloaded(kind, "responses"));
-    };
+    let room = services.responses.admit(holder, bytes).await;
+    let room = room.ok_or_else(overloaded)?;
     services
         .shards
         .charge_read(&stream, &shard, record_bytes as u64, batch.len() as u64);
@@ -82,8 +93,7 @@ pub(crate) async fn execute(
         ApiError::bare(ErrorKind::InternalFailure)
     })?;
     update_metrics(services, &stream, &batch, counted_bytes, now);
-    drop(room);
-    Ok(services.responses.count(body.into()))
+    Ok(OperationOutput::Records(holder, room.hold(body.into())))
 }
 
 /// Finds the stream and shard of an iterator. A new stream with the same name does not match.

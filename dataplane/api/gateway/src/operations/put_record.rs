@@ -83,6 +83,8 @@ fn create_output(
     stream: &Stream,
     outcome: &Outcome,
 ) -> Result<PutRecordOutput, ApiError> {
+    let throttled =
+        |text: String| ApiError::new(ErrorKind::ProvisionedThroughputExceededException, text);
     match *outcome {
         Outcome::Stored { shard, number, .. } => Ok(PutRecordOutput {
             shard_id: Text::from(shard.to_string()),
@@ -90,6 +92,8 @@ fn create_output(
             encryption_type: put::encryption_type(stream),
         }),
         Outcome::Throttled { shard } => Err(put::throttled(account, stream, shard)),
-        Outcome::StorageLow | Outcome::Failed => Err(ApiError::bare(ErrorKind::InternalFailure)),
+        Outcome::StorageLow => Err(throttled(put::storage_low_text(stream))),
+        Outcome::StreamFull => Err(throttled(put::stream_full_text(stream))),
+        Outcome::Failed => Err(ApiError::bare(ErrorKind::InternalFailure)),
     }
 }

@@ -6,7 +6,6 @@
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::copy_mark::OriginId;
 use anabranch_domain::{AccountId, ShardId};
-use anabranch_shard_api::messages::STORAGE_LOW_MESSAGE;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 use bytes::BytesMut;
@@ -116,16 +115,23 @@ fn create_output(account: AccountId, stream: &Stream, outcomes: &[Outcome]) -> P
                     }),
                     ..PutRecordsResultEntry::default()
                 },
-                Outcome::Throttled { shard } => failed(
-                    ErrorKind::ProvisionedThroughputExceededException.name(),
-                    &put::throttled_text(account, stream, shard),
-                ),
-                Outcome::StorageLow => failed("InternalFailure", STORAGE_LOW_MESSAGE),
+                Outcome::Throttled { shard } => {
+                    throttled(&put::throttled_text(account, stream, shard))
+                }
+                Outcome::StorageLow => throttled(&put::storage_low_text(stream)),
+                Outcome::StreamFull => throttled(&put::stream_full_text(stream)),
                 Outcome::Failed => failed("InternalFailure", "Internal service failure."),
             })
             .collect(),
         encryption_type: put::encryption_type(stream),
     }
+}
+
+fn throttled(message: &str) -> PutRecordsResultEntry {
+    failed(
+        ErrorKind::ProvisionedThroughputExceededException.name(),
+        message,
+    )
 }
 
 fn failed(code: &'static str, message: &str) -> PutRecordsResultEntry {

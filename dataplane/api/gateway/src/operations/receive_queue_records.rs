@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
+use anabranch_process::Holder;
 use anabranch_queues::{Delivery, Path, Receive};
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::shapes::{
@@ -13,8 +14,8 @@ use anabranch_wire::shapes::{
     ReceiveQueueRecordsOutput,
 };
 use anabranch_wire::{ApiError, Blob, Codec, ErrorKind, encode_sized};
-use bytes::Bytes;
 
+use crate::operations::OperationOutput;
 use crate::request::addressing::FoundQueue;
 use crate::request::{addressing, parse, queues, render};
 use crate::services::Services;
@@ -29,7 +30,7 @@ pub(crate) async fn execute(
     services: &Services,
     codec: Codec,
     input: ReceiveQueueRecordsInput,
-) -> Result<Bytes, ApiError> {
+) -> Result<OperationOutput, ApiError> {
     receive(services, codec, Path::Normal, input).await
 }
 
@@ -38,7 +39,7 @@ pub(crate) async fn execute_for_dead_letters(
     services: &Services,
     codec: Codec,
     input: ReceiveDeadLetterQueueRecordsInput,
-) -> Result<Bytes, ApiError> {
+) -> Result<OperationOutput, ApiError> {
     let input = ReceiveQueueRecordsInput {
         queue_arn: input.queue_arn,
         limit: input.limit,
@@ -53,19 +54,20 @@ async fn receive(
     codec: Codec,
     path: Path,
     input: ReceiveQueueRecordsInput,
-) -> Result<Bytes, ApiError> {
+) -> Result<OperationOutput, ApiError> {
     let requested_at = path.is_dead().then(|| services.now());
     let snapshot = services.snapshot();
     let FoundQueue { stream, queue } = addressing::queue(&snapshot, &input.queue_arn)?;
     let number = |given: Option<i32>, default| given.map_or(Ok(default), parse::count);
     let seconds = |count: u32| Duration::from_secs(count.into());
     let visibility = input.visibility_timeout_seconds.map(parse::count);
+    let holder = Holder::group(&stream.name);
     let receive = Receive {
         path,
         limit: number(input.limit, LIMIT_DEFAULT)?,
         wait: seconds(number(input.wait_time_seconds, WAIT_SECS_DEFAULT)?),
         visibility: visibility.transpose()?.map(seconds),
-        bytes_max: services.responses.read_limit(RESPONSE_BYTES_MAX),
+        bytes_max: services.responses.read_limit(holder, RESPONSE_BYTES_MAX),
     };
     // Before the wait: afterwards it would create the series of a deleted queue again.
     let counters = services.metrics.queues.of(&stream.name, &queue.name);
@@ -74,7 +76,7 @@ async fn receive(
         .receive(stream, queue, receive)
         .await
         .map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
-    let response = respond(services, codec, &deliveries, requested_at);
+    let response = respond(services, holder, codec, &deliveries, requested_at).await;
     if response.is_ok() {
         counters.count_receive(path, &deliveries);
     } else {
@@ -84,12 +86,13 @@ async fn receive(
     response
 }
 
-fn respond(
+async fn respond(
     services: &Services,
+    holder: Holder,
     codec: Codec,
     deliveries: &[Delivery],
     requested_at: Option<Timestamp>,
-) -> Result<Bytes, ApiError> {
+) -> Result<OperationOutput, ApiError> {
     let records = deliveries
         .iter()
         .map(|it| render_record(services, it, requested_at));
@@ -97,12 +100,11 @@ fn respond(
         queue_records: records.collect::<Result<_, _>>()?,
     };
     let bytes = output.encoded_bytes(codec);
-    let Some(_room) = services.responses.admit(bytes) else {
+    let Some(room) = services.responses.admit(holder, bytes).await else {
         return Err(services.overloaded(ErrorKind::ThrottlingException, "responses"));
     };
-    Ok(services
-        .responses
-        .count(encode_sized(codec, &output, bytes)))
+    let body = room.hold(encode_sized(codec, &output, bytes));
+    Ok(OperationOutput::Records(holder, body))
 }
 
 fn render_record(

@@ -10,7 +10,8 @@ use anabranch_wire::shapes::SubscribeToShardInput;
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
 use tokio::time::Instant;
 
-use crate::fanout::{EventStream, Push, SubscriptionKey, TooManySubscriptions};
+use crate::fanout::{Push, SubscriptionKey, TooManySubscriptions};
+use crate::operations::OperationOutput;
 use crate::request::position::{FoundShard, PositionContext, RequestedPosition, Start};
 use crate::request::records::Recipient;
 use crate::request::{addressing, checkpoint, position, put};
@@ -21,7 +22,7 @@ pub(crate) async fn execute(
     services: &Arc<Services>,
     codec: Codec,
     input: SubscribeToShardInput,
-) -> Result<EventStream, ApiError> {
+) -> Result<OperationOutput, ApiError> {
     let snapshot = services.snapshot();
     let account = snapshot.account.id;
     let found = addressing::consumer_by_arn(&snapshot, &input.consumer_arn)?;
@@ -107,7 +108,10 @@ pub(crate) async fn execute(
         shard,
         from: resume,
     };
-    Ok(push.into_stream())
+    Ok(OperationOutput::EventStream(
+        push.holder(),
+        push.into_stream(),
+    ))
 }
 
 /// SDKs retry this error, and another subscription may have ended by then.

@@ -55,10 +55,7 @@ async fn lacks_record(
     expected: u32,
 ) -> Result<bool, ReadError> {
     let ordinal = number.ordinal();
-    let one = ReadLimits {
-        records_max: 1,
-        bytes_max: 1,
-    };
+    let one = ReadLimits::new(1, 1);
     let from = ReadFrom::Ordinal(ordinal);
     let batch = services
         .shards

@@ -196,9 +196,9 @@ operations! {
         run: output(&status::list(services, access).await?),
     }
     PurgeStream: Writes {
-        input: parse::<status::StreamInput>(body),
+        input: parse::<purge::PurgeInput>(body),
         needs: call.on_stream(call.audited(), Action::DeleteStream, &input.stream_name),
-        run: output(&purge::purge(services, &input.stream_name).await?),
+        run: output(&purge::purge(services, &input).await?),
     }
     ReplayDeadLetters: Writes {
         input: parse::<HandleDeadLettersInput>(body),

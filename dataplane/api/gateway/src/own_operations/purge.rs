@@ -1,16 +1,19 @@
-//! `PurgeStream`: removes the records of a stream, and keeps its shards and its consumers (ADR 49). An operation of Anabranch.
+//! `PurgeStream`: removes all or the older records of a stream, and keeps its shards and its consumers (ADR 49). An operation of Anabranch.
 //!
 //! Notes the end of each open shard in the catalog, and waits until the shards begin there.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{
     Purge, PurgeEnd, PurgeStream, Shard, ShardStatus, Stream, StreamStatus,
 };
-use anabranch_domain::{ShardId, ShardPhase};
+use anabranch_domain::{ShardId, ShardPhase, Timestamp};
 use anabranch_shard_api::ReadFrom;
 use anabranch_wire::{ApiError, ErrorKind};
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
@@ -25,10 +28,24 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Shards that are asked at the same time.
 const CONCURRENCY: usize = 64;
 
-pub(super) async fn purge(services: &Services, name: &str) -> Result<Value, ApiError> {
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub(super) struct PurgeInput {
+    pub stream_name: String,
+    /// Only records that arrived before this time are removed. In milliseconds since 1970.
+    before: Option<u64>,
+}
+
+pub(super) async fn purge(services: &Services, input: &PurgeInput) -> Result<Value, ApiError> {
+    let name = &input.stream_name;
+    let before = input.before.map(Timestamp::from_millis);
+    if before.is_some_and(|time| time > services.now()) {
+        let text = "Nothing was purged, because the time is in the future. Leave it out to purge all records.";
+        return Err(ApiError::new(ErrorKind::InvalidArgumentException, text));
+    }
     let snapshot = services.snapshot();
     let stream = find_stream(&snapshot, name)?;
-    let purge = timeout(STEP_TIMEOUT, plan(services, stream))
+    let purge = timeout(STEP_TIMEOUT, plan(services, stream, before))
         .await
         .map_err(|_| not_begun("the shards did not respond in time"))??;
     let change = PurgeStream {
@@ -49,11 +66,16 @@ pub(super) async fn purge(services: &Services, name: &str) -> Result<Value, ApiE
         let text = "The purge has begun, and some shards have not finished it yet. They continue by themselves, unless their last record is damaged. In that case, put one more record into the shard, and purge again.";
         ApiError::new(ErrorKind::ServiceUnavailable, text)
     })?;
+    services.size_limits.note_purge(stream);
     Ok(json!({}))
 }
 
-/// The purge of everything that `stream` has acknowledged so far.
-async fn plan(services: &Services, stream: &Stream) -> Result<Purge, ApiError> {
+/// The purge of what `stream` has acknowledged so far, or of its part that arrived `before` a time.
+async fn plan(
+    services: &Services,
+    stream: &Stream,
+    before: Option<Timestamp>,
+) -> Result<Purge, ApiError> {
     // During a reshard, a child takes records before the catalog shows it as open. The shards can show a reshard before the stream does.
     let is_changing = |status| matches!(status, ShardStatus::Creating | ShardStatus::Sealing);
     let is_resharding = stream.shards.values().any(|it| is_changing(it.status));
@@ -61,15 +83,46 @@ async fn plan(services: &Services, stream: &Stream) -> Result<Purge, ApiError> {
         return Err(not_active(stream));
     }
 
-    let open = stream.shards.values().filter(|it| !it.status.is_closed());
-    let lookups: Vec<_> = open
-        .map(|shard| end_of(services, stream, shard).boxed())
-        .collect();
-    let ends: Vec<_> = stream::iter(lookups)
-        .buffer_unordered(CONCURRENCY)
-        .try_collect()
-        .await?;
-    Ok(stream.purge_until(ends, services.now()))
+    let Some(time) = before else {
+        let open = stream.shards.values().filter(|it| !it.status.is_closed());
+        let ends = each(open.map(|shard| end_of(services, stream, shard).boxed())).await?;
+        return Ok(stream.purge_until(ends, services.now()));
+    };
+    // Which closed shards a purge covers as a whole follows from its last arrival, which an earlier purge may have set.
+    let has_later_records = |shard: &&Arc<Shard>| {
+        shard.reaches(time) && stream.purge_end(shard) != Some(PurgeEnd::WHOLE_SHARD)
+    };
+    let shards = stream.shards.values().filter(has_later_records);
+    let ends = each(shards.map(|shard| end_at(services, stream, shard, time).boxed())).await?;
+    Ok(stream.purge_before(ends, time))
+}
+
+async fn each<'a, T>(
+    lookups: impl Iterator<Item = BoxFuture<'a, Result<T, ApiError>>>,
+) -> Result<Vec<T>, ApiError> {
+    let lookups: Vec<_> = lookups.collect();
+    let results = stream::iter(lookups).buffer_unordered(CONCURRENCY);
+    results.try_collect().await
+}
+
+/// The log index and the ordinal of the first record that arrived at `time` or later.
+async fn end_at(
+    services: &Services,
+    stream: &Stream,
+    shard: &Shard,
+    time: Timestamp,
+) -> Result<(ShardId, (u64, u64)), ApiError> {
+    // A replica that lags, or that may lose its end in a power loss, would give another position.
+    if !shard.status.is_closed() {
+        end_of(services, stream, shard).await?;
+    }
+    let located = services
+        .shards
+        .locate(stream, shard, ReadFrom::Timestamp(time));
+    let end = located
+        .await
+        .map_err(|error| not_begun(&format!("the position in {} is unknown: {error}", shard.id)))?;
+    Ok((shard.id, (end.log_index, end.ordinal)))
 }
 
 async fn end_of(

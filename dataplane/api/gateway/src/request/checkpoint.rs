@@ -44,9 +44,10 @@ impl Lookup<'_> {
     async fn find(self, ordinal: u64) -> Result<Found, ApiError> {
         let stream = self.stream;
         let shard = self.shard;
+        // No entry fits, so the shard returns only the ordinal and the arrival time.
         let limits = ReadLimits {
-            records_max: 1,
-            bytes_max: 1,
+            entry_bytes_max: 0,
+            ..ReadLimits::new(1, 1)
         };
         let shards = &self.services.shards;
         let from = ReadFrom::Ordinal(ordinal);
@@ -65,12 +66,9 @@ impl Lookup<'_> {
             }
         };
         if ordinal < batch.high_watermark.next_ordinal {
-            let first = batch.records().next().and_then(Result::ok);
-            return Ok(match first.filter(|record| record.ordinal == ordinal) {
-                Some(record) => Found::Record {
-                    arrival: record.arrival,
-                },
-                None => Found::Lost,
+            return Ok(match batch.first() {
+                Some((first, arrival)) if first == ordinal => Found::Record { arrival },
+                _ => Found::Lost,
             });
         }
         if batch.may_be_behind && !batch.is_at_end_of_closed() {

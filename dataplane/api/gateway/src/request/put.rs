@@ -169,6 +169,20 @@ pub(crate) fn throttled_text(account: AccountId, stream: &Stream, shard: ShardId
     )
 }
 
+pub(crate) fn storage_low_text(stream: &Stream) -> String {
+    format!(
+        "There is too little free disk space for stream {}. `anabranch status` shows what uses it.",
+        stream.name
+    )
+}
+
+pub(crate) fn stream_full_text(stream: &Stream) -> String {
+    format!(
+        "Stream {} has reached its maxSize. It accepts records again when older ones expire or are purged.",
+        stream.name
+    )
+}
+
 /// The AWS error for calls that exceed a limit of a shard.
 pub(crate) fn throttled(account: AccountId, stream: &Stream, shard: ShardId) -> ApiError {
     ApiError::new(

@@ -76,6 +76,11 @@ pub(crate) async fn put(
             began,
             received: services.now(),
         });
+    let size_limit = services.status.size_limit(stream);
+    let is_full = match size_limit {
+        Some(limit) => Box::pin(services.size_limits.is_full(stream, limit)).await,
+        None => false,
+    };
     let predecessors = key_order::predecessors(stream, &records);
     let mut put = RunningPut {
         services,
@@ -83,6 +88,7 @@ pub(crate) async fn put(
         tracker: PutTracker::new(records, producer, predecessors, encryption_key),
         began,
     };
+    put.tracker.is_stream_full = is_full;
     let mut unclear = Vec::new();
     let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
     loop {
@@ -93,6 +99,10 @@ pub(crate) async fn put(
         unclear = attempt(services, &put.stream, call, tracker, unclear).await;
         let is_done = tracker.is_done() && unclear.is_empty();
         if is_done || Instant::now() >= deadline {
+            if size_limit.is_some() {
+                let bytes = tracker.stored_bytes();
+                services.size_limits.note_stored(stream, bytes);
+            }
             return Ok(put.finish());
         }
         if tracker.has_waiting() && tracker.decided() > decided {
@@ -129,6 +139,12 @@ async fn attempt(
     let token = AppendToken::from_bits(services.entropy.random_u128());
     tracker.mark_misrouted(stream);
     divide(stream, call, token, &held, tracker, &mut parts);
+    // This follows the look-up, so that a retry still gets the numbers of the records that an earlier attempt has stored.
+    if tracker.is_stream_full {
+        for place in parts.drain(..).flat_map(|part| part.places) {
+            tracker.set_outcome(place, Outcome::StreamFull);
+        }
+    }
     let put = Put {
         stream,
         records: tracker.records(),

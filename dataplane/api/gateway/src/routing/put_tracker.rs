@@ -28,8 +28,10 @@ pub(crate) enum Outcome {
     },
     /// Throttled by the write limit of the shard.
     Throttled { shard: ShardId },
-    /// Not stored, because free disk space is below the reserve.
+    /// Not stored, because the volumes have no room for the stream.
     StorageLow,
+    /// Not stored, because the stream has its maximum size.
+    StreamFull,
     /// Not stored, because of a server error. A retry by the client may succeed.
     Failed,
 }
@@ -51,6 +53,8 @@ pub(crate) struct PutTracker {
     has_waiting: bool,
     /// The last error of each shard.
     errors: BTreeMap<ShardId, AppendError>,
+    /// Whether the stream had its maximum size when the put began. No record is sent then.
+    pub(super) is_stream_full: bool,
 }
 
 impl PutTracker {
@@ -69,6 +73,7 @@ impl PutTracker {
             predecessors,
             has_waiting: false,
             errors: BTreeMap::new(),
+            is_stream_full: false,
             records,
         }
     }
@@ -201,12 +206,21 @@ impl PutTracker {
         &self.errors
     }
 
+    /// The size of the data and the partition keys of the stored records.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        let all = self.outcomes.iter().zip(&self.records);
+        let stored = all.filter(|(outcome, _)| matches!(outcome, Some(Outcome::Stored { .. })));
+        stored.map(|(_, it)| it.record.counted_len() as u64).sum()
+    }
+
     /// The records that are neither stored nor throttled so far.
     pub(crate) fn unsuccessful(&self) -> impl Iterator<Item = &KeyedRecord> {
         let all = self.outcomes.iter().zip(&self.records);
         all.filter_map(|(outcome, record)| match outcome {
             Some(Outcome::Stored { .. } | Outcome::Throttled { .. }) => None,
-            Some(Outcome::StorageLow | Outcome::Failed) | None => Some(record),
+            Some(Outcome::StorageLow | Outcome::StreamFull | Outcome::Failed) | None => {
+                Some(record)
+            }
         })
     }
 

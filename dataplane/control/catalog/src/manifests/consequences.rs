@@ -6,7 +6,7 @@ use anabranch_domain::catalog::{Change, Stream};
 use anabranch_domain::quota::RETENTION_HOURS_MIN;
 
 use super::plan::{keeps_longer_retention, keeps_other_shards, shard_count};
-use super::settings::StreamSettings;
+use super::settings::{StreamSettings, size};
 
 /// Advice, if `change` would delete records or store them unencrypted merely because `desired` leaves out a field.
 pub(super) fn omission(desired: &DesiredStream, change: &Change) -> Option<&'static str> {
@@ -33,9 +33,13 @@ pub(super) fn loss(change: &Change, stream: &Stream) -> Option<String> {
             "The manifest has no spec.resourcePolicy, so the policy is removed, with all that it allows and denies.".to_owned(),
         ),
         Change::SetManifestSettings(new) => {
-            let is_weaker = StreamSettings::stored(stream).durability == Durability::Fsync
-                && StreamSettings::decode(new.settings.as_ref()).durability == Durability::Memory;
-            is_weaker.then(|| "With durability Memory, a power loss can delete the records of the last 200 ms.".to_owned())
+            let before = StreamSettings::stored(stream);
+            let after = StreamSettings::decode(new.settings.as_ref());
+            let is_weaker = before.durability == Durability::Fsync && after.durability == Durability::Memory;
+            let weaker = is_weaker.then(|| "With durability Memory, a power loss can delete the records of the last 200 ms.".to_owned());
+            let limit = after.size_limit.filter(|it| it.drops_more_than(before.size_limit));
+            let drops = limit.map(|it| format!("The oldest records are deleted whenever the stream has more than {}.", size(it.bytes)));
+            drops.into_iter().chain(weaker).reduce(|first, second| format!("{first} {second}"))
         }
         _ => None,
     }

@@ -20,9 +20,10 @@ pub mod spec;
 #[cfg(test)]
 mod plan_test;
 
+pub use anabranch_crds::data_stream::{SizeLimit, WhenFull};
 pub use apply::{Applier, ApplyError, apply};
 pub use documents::{Document, Documents};
 pub use origin::{FileObjects, MANIFEST_DIRECTORY, Origin, PLACEMENT_FIELDS, owning_tool};
 pub use queues::{apply_queues, queue_of};
-pub use settings::StreamSettings;
+pub use settings::{StreamSettings, size as size_text};
 pub use shard_settings::{ShardSettings, apply_shard_settings};

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anabranch_crds::data_stream::DeletionPolicy;
+use anabranch_crds::data_stream::SizeLimit;
 use anabranch_crds::{DesiredStream, Manifests};
 use anabranch_domain::catalog::Stream;
 use serde_json::{Map, Value, json};
@@ -94,6 +95,13 @@ impl FileObjects {
         match self.streams.get(stream.name.as_str()) {
             Some(file) => StreamSettings::desired(file),
             None => StreamSettings::stored(stream),
+        }
+    }
+
+    pub(crate) fn size_limit(&self, stream: &Stream) -> Option<SizeLimit> {
+        match self.streams.get(stream.name.as_str()) {
+            Some(file) => file.size_limit,
+            None => StreamSettings::size_limit_of(stream),
         }
     }
 

@@ -122,6 +122,7 @@ pub(crate) fn changes(
         shard_limits: _,
         durability: _,
         local_retention: _,
+        size_limit: _,
         deletion_policy: _,
         // Only the operator reads this.
         replication_factor: _,

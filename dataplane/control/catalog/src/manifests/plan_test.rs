@@ -132,6 +132,8 @@ fn every_setting() -> Value {
     json!({
         "mode": "OnDemand",
         "retention": "7d",
+        "maxSize": "50Gi",
+        "whenFull": "DropOldest",
         "localRetention": "90m",
         "maxRecordSize": "4Mi",
         "shardLimits": { "readCallsPerSecond": "Unlimited" },

@@ -1,6 +1,6 @@
 //! The settings of a stream that the Kinesis API lacks. The catalog stores them in [`Stream::manifest_settings`].
 
-use anabranch_crds::data_stream::{Autoscaling, Durability, ShardLimits};
+use anabranch_crds::data_stream::{Autoscaling, Durability, ShardLimits, SizeLimit};
 use anabranch_crds::{DataStream, DesiredStream, quantity};
 use anabranch_domain::catalog::Stream;
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,8 @@ pub struct StreamSettings {
     pub shard_limits: ShardLimits,
     pub durability: Durability,
     pub local_retention_secs: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size_limit: Option<SizeLimit>,
     /// Whether a manifest has set `deletionPolicy: Retain` on a single server. A cluster has that in the stream's placement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_retained: bool,
@@ -28,6 +30,7 @@ impl StreamSettings {
             shard_limits: desired.shard_limits,
             durability: desired.durability,
             local_retention_secs: desired.local_retention.map(|it| it.as_secs()),
+            size_limit: desired.size_limit,
             is_retained: false,
         }
     }
@@ -42,6 +45,7 @@ impl StreamSettings {
             shard_limits: spec.shard_limits,
             durability: spec.durability,
             local_retention_secs: local_retention.map(|it| it.as_secs()),
+            size_limit: spec.size_limit(),
             is_retained: false,
         }
     }
@@ -49,6 +53,11 @@ impl StreamSettings {
     /// The defaults if this release cannot read the stored settings.
     pub fn stored(stream: &Stream) -> Self {
         Self::decode(stream.manifest_settings.as_ref())
+    }
+
+    /// Like [`Self::stored`], but decodes no other setting.
+    pub fn size_limit_of(stream: &Stream) -> Option<SizeLimit> {
+        SizeLimit::deserialize(stream.manifest_settings.as_ref()?.get("sizeLimit")?).ok()
     }
 
     pub fn decode(stored: Option<&Value>) -> Self {
@@ -77,6 +86,8 @@ impl StreamSettings {
             is_autoscaling_paused: _,
             // `DeleteStream` ignores the policy, so lifting it allows nothing new.
             is_retained: _,
+            // A size needs the permissions for the retention.
+            size_limit: _,
             shard_limits,
             durability,
             local_retention_secs,
@@ -88,6 +99,24 @@ impl StreamSettings {
         ];
         changed.into_iter().flatten().next()
     }
+}
+
+/// A size in the largest unit that divides it.
+pub fn size(bytes: u64) -> String {
+    let binary = [("Ti", 1 << 40), ("Gi", 1 << 30), ("Mi", 1 << 20)];
+    let decimal = [
+        ("TB", 10_u64.pow(12)),
+        ("GB", 10_u64.pow(9)),
+        ("MB", 10_u64.pow(6)),
+    ];
+    let mut units = binary
+        .into_iter()
+        .chain(decimal)
+        .chain([("Ki", 1 << 10), ("kB", 1_000)]);
+    let (unit, factor) = units
+        .find(|it| bytes.is_multiple_of(it.1))
+        .unwrap_or(("", 1));
+    format!("{}{unit}", bytes / factor)
 }
 
 /// A duration in the largest unit that divides it.

@@ -28,6 +28,7 @@ impl ShardSettings {
             autoscaling: _,
             is_autoscaling_paused: _,
             is_retained: _,
+            size_limit: _,
             shard_limits,
             durability,
             local_retention_secs,
@@ -73,6 +74,7 @@ pub async fn apply_shard_settings(
             let own = StreamSettings {
                 autoscaling: None,
                 is_retained: false,
+                size_limit: None,
                 ..files.settings(stream)
             };
             if own != StreamSettings::default() {

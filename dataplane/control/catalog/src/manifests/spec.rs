@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_crds::data_stream::{self, CapacityMode, DeletionPolicy, Encryption, Replication};
+use anabranch_crds::data_stream::{
+    self, CapacityMode, DeletionPolicy, Encryption, Replication, WhenFull,
+};
 use anabranch_crds::{DataStreamSpec, DesiredStream};
 use anabranch_domain::catalog::{RecordDistribution, ShardLevelMetric, Stream, StreamMode};
 use serde_json::Value;
 
-use super::settings::{StreamSettings, duration};
+use super::settings::{StreamSettings, duration, size};
 
 /// The spec with the settings of `stream`. It names every field, so that a new one does not compile until it has a source.
 pub fn of_stream(stream: &Stream) -> DataStreamSpec {
@@ -35,6 +37,10 @@ pub fn of_stream(stream: &Stream) -> DataStreamSpec {
         }),
         tags: stream.tags.clone(),
         resource_policy: policy_json(stream.resource_policy.as_deref()),
+        max_size: settings.size_limit.map(|limit| size(limit.bytes)),
+        when_full: (settings.size_limit)
+            .map(|limit| limit.when_full)
+            .filter(|it| *it != WhenFull::default()),
         local_retention: settings.local_retention_secs.map(duration),
         shard_limits: settings.shard_limits,
         durability: settings.durability,

@@ -57,6 +57,12 @@ pub struct Purge {
     /// The index, the log index and the ordinal of each shard that was open, sorted. Names for thousands of them would not fit into an
     /// annotation.
     ends: Vec<(u32, u64, u64)>,
+    /// The time of the latest purge of older records. It cuts the archived shards, which have no log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) before: Option<Timestamp>,
+    /// Records that arrived earlier were dropped for the maximum size of the stream. They count as expired, not as purged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) dropped_before: Option<Timestamp>,
 }
 
 impl Purge {
@@ -84,6 +90,23 @@ impl Purge {
             last_arrival,
             next_shard,
             ends,
+            before: None,
+            dropped_before: None,
+        }
+    }
+
+    /// Purges nothing, and lets the records before `time` expire.
+    pub(super) fn dropping(stream: StreamUid, restore: Option<u64>, time: Timestamp) -> Self {
+        Self {
+            dropped_before: Some(time),
+            ..Self::new(
+                stream,
+                restore,
+                ShardId::FIRST,
+                [],
+                Some(Timestamp::EPOCH),
+                time,
+            )
         }
     }
 
@@ -119,14 +142,17 @@ impl Purge {
 
     /// Covers the records of both purges. Two purges at the same time can be stored in either order.
     pub(super) fn merge(&self, other: &Self) -> Self {
-        // The purge that knows more shards is the later one.
-        let (mut merged, earlier) = if self.next_shard < other.next_shard {
+        // The purge that knows more shards is the later one. Otherwise, the one with later records covers more closed shards.
+        let reach = |purge: &Self| (purge.next_shard, purge.last_arrival());
+        let (mut merged, earlier) = if reach(self) < reach(other) {
             (other.clone(), self)
         } else {
             (self.clone(), other)
         };
         merged.last_arrival = Some(self.last_arrival().max(other.last_arrival()));
         merged.time = merged.time.max(earlier.time);
+        merged.before = self.before.max(other.before);
+        merged.dropped_before = self.dropped_before.max(other.dropped_before);
         for (shard, log_index, ordinal) in &mut merged.ends {
             if let Some(end) = earlier.listed_end(*shard) {
                 *log_index = end.log_index.max(*log_index);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
@@ -209,13 +210,59 @@ impl Stream {
         ends: impl IntoIterator<Item = (ShardId, PurgeEnd)>,
         now: Timestamp,
     ) -> Purge {
+        let last_closing = self.shards.values().filter_map(|it| it.closed_at()).max();
+        self.purge_with(ends, last_closing, now)
+    }
+
+    fn purge_with(
+        &self,
+        ends: impl IntoIterator<Item = (ShardId, PurgeEnd)>,
+        last_closing: Option<Timestamp>,
+        time: Timestamp,
+    ) -> Purge {
         // `self.next_shard` also counts the children of a reshard that `self.shards` does not show yet.
         let newest = self.shards.get_max().map(|(id, _)| *id);
         let next_shard = newest.and_then(|id| id.checked_add(1));
         let next_shard = next_shard.unwrap_or(ShardId::FIRST);
-        let restore = self.lost_shards.last().map(|it| it.restore);
-        let last_closing = self.shards.values().filter_map(|it| it.closed_at()).max();
-        Purge::new(self.uid, restore, next_shard, ends, last_closing, now)
+        let restore = self.last_restore();
+        Purge::new(self.uid, restore, next_shard, ends, last_closing, time)
+    }
+
+    /// The purge of the records that arrived before `time`. `ends` must have the log index and the ordinal at which they end,
+    /// for all shards that reach that time. It covers a shard that has closed earlier as a whole, and keeps what the last purge covers.
+    pub fn purge_before(
+        &self,
+        ends: impl IntoIterator<Item = (ShardId, (u64, u64))>,
+        time: Timestamp,
+    ) -> Purge {
+        let last_arrival = time.minus(Duration::from_millis(1));
+        let ends = ends.into_iter().map(|(shard, (log_index, ordinal))| {
+            let end = PurgeEnd {
+                log_index,
+                ordinal,
+                last_arrival,
+            };
+            (shard, end)
+        });
+        let mut purge = self.purge_with(ends, Some(last_arrival), time);
+        purge.before = Some(time);
+        (self.purge.as_ref()).map_or(purge.clone(), |last| purge.merge(last))
+    }
+
+    /// The last purge, and the drop of the records that arrived before `time`.
+    pub fn drop_before(&self, time: Timestamp) -> Purge {
+        let drop = Purge::dropping(self.uid, self.last_restore(), time);
+        self.purge.as_ref().unwrap_or(&drop).merge(&drop)
+    }
+
+    /// Records that arrived before this time have expired, because the stream had its maximum size.
+    pub fn dropped_before(&self) -> Timestamp {
+        let time = self.purge.as_ref().and_then(|it| it.dropped_before);
+        time.unwrap_or(Timestamp::EPOCH)
+    }
+
+    fn last_restore(&self) -> Option<u64> {
+        self.lost_shards.last().map(|it| it.restore)
     }
 
     /// Where the purged records of `shard` end. `None` if it has none.
@@ -223,7 +270,7 @@ impl Stream {
         self.purge.as_ref()?.end_in(shard)
     }
 
-    /// The archive of `shard` without its purged records.
+    /// The archive of `shard` without its purged and dropped records.
     pub fn unpurged_archive(&self, shard: &Shard) -> Option<Archive> {
         let mut archive = shard.archive?;
         // An archive with later records was made after the purge, from a log that had carried it out.
@@ -232,6 +279,13 @@ impl Stream {
         {
             let purged_until = end.log_index.min(archive.end_index);
             archive.start_index = archive.start_index.max(purged_until);
+        }
+        let before = self.purge.as_ref().and_then(|it| it.before);
+        archive.expired_before = (archive.expired_before)
+            .max(self.dropped_before())
+            .max(before.unwrap_or(Timestamp::EPOCH));
+        if archive.last_arrival < archive.expired_before {
+            archive.start_index = archive.end_index;
         }
         Some(archive)
     }

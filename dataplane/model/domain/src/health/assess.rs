@@ -84,11 +84,13 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &ReportIndex<'_>) -> ShardHealth 
         .iter()
         .filter(|voter| voter.state != VoterState::LogLost);
     let is_membership_known = voters.iter().all(|voter| voter.node.is_some());
+    let is_full = |pod: &&&PodName| pods.pod(pod).is_some_and(|it| it.is_storage_low);
+    let full = usable.keys().filter(is_full).count();
     let writes = match (leader, with_log.count()) {
         (Some(pod), _) if usable.get(pod).is_some_and(|it| it.has_lost_entries) => {
             Writes::RolledBack
         }
-        (Some(pod), _) if pods.pod(pod).is_some_and(|it| it.is_storage_low) => Writes::StorageLow,
+        (Some(_), _) if full > 0 && !is_majority(usable.len() - full) => Writes::StorageLow,
         (Some(_), _) => Writes::Accepted,
         (None, 0) => Writes::Lost,
         (None, with_log) if is_membership_known && !is_majority(with_log) => Writes::MajorityLost,

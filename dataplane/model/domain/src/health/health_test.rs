@@ -323,10 +323,10 @@ fn a_stop_does_not_wait_where_waiting_cannot_help() {
 }
 
 #[test]
-fn only_the_leaders_full_disk_refuses_writes() {
-    let low = |ordinal| Group::of(3).with_pods(&[ordinal], |it| it.is_storage_low = true);
-    assert_eq!(low(0).health().writes, Writes::StorageLow);
-    assert_eq!(low(1).health().writes, Writes::Accepted);
+fn writes_need_a_majority_with_room() {
+    let low = |ordinals| Group::of(3).with_pods(ordinals, |it| it.is_storage_low = true);
+    assert_eq!(low(&[0]).health().writes, Writes::Accepted);
+    assert_eq!(low(&[1, 2]).health().writes, Writes::StorageLow);
 }
 
 #[test]

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::{Timestamp, size_limit};
+
 /// With more spans, the smallest two neighbours become one, which then has at most 1/32 of the bytes.
 const SPANS_MAX: usize = 64;
 
@@ -9,6 +11,7 @@ const SPANS_MAX: usize = 64;
 #[derive(Clone, Debug)]
 struct Span {
     ordinals: Range<u64>,
+    since: Timestamp,
     bytes: u64,
 }
 
@@ -26,10 +29,14 @@ impl Span {
 pub struct ChunkSizes(Vec<Span>);
 
 impl ChunkSizes {
-    /// Adds the next chunk.
-    pub fn push(&mut self, ordinals: Range<u64>, bytes: u64) {
+    /// Adds the next chunk, whose entries arrived at `since` or later.
+    pub fn push(&mut self, ordinals: Range<u64>, since: Timestamp, bytes: u64) {
         let spans = &mut self.0;
-        spans.push(Span { ordinals, bytes });
+        spans.push(Span {
+            ordinals,
+            since,
+            bytes,
+        });
         if spans.len() > SPANS_MAX
             && let Some(at) =
                 (1..spans.len()).min_by_key(|&at| spans[at - 1].bytes + spans[at].bytes)
@@ -45,6 +52,15 @@ impl ChunkSizes {
         self.0.retain(|span| span.ordinals.end > ordinal);
         self.0.iter().map(|span| span.bytes_from(ordinal)).sum()
     }
+
+    /// The sizes of the records with `ordinals`.
+    pub fn spans(&self, ordinals: Range<u64>) -> Vec<size_limit::Span> {
+        let spans = self.0.iter().map(|span| size_limit::Span {
+            since: span.since,
+            bytes: (span.bytes_from(ordinals.start)).saturating_sub(span.bytes_from(ordinals.end)),
+        });
+        spans.filter(|span| span.bytes > 0).collect()
+    }
 }
 
 #[cfg(test)]
@@ -57,7 +73,11 @@ mod tests {
         let bytes_of = |chunk: u64| if chunk % 300 < 40 { 9_000 } else { 100 };
         let mut sizes = ChunkSizes::default();
         for chunk in 0..3_000_u64 {
-            sizes.push(10 * chunk..10 * chunk + 10, bytes_of(chunk));
+            sizes.push(
+                10 * chunk..10 * chunk + 10,
+                Timestamp::EPOCH,
+                bytes_of(chunk),
+            );
             assert!(sizes.0.len() <= SPANS_MAX);
             let first = chunk.saturating_sub(RETAINED);
             let exact: u64 = (first..=chunk).map(bytes_of).sum();

@@ -294,7 +294,7 @@ impl Run<'_> {
         if !start.is_honoured(answer.as_ref().err().copied()) {
             return;
         }
-        let Ok(OperationOutput::EventStream(frames)) = answer else {
+        let Ok(OperationOutput::EventStream(_, frames)) = answer else {
             panic!("no events");
         };
         let index = self.model.shard(&start.cursor).index_of(start.cursor.next);

@@ -269,8 +269,10 @@ impl Server {
     /// A call that only looks, and is left out of the report of a failure.
     pub(super) async fn look(&self, action: Action, input: &Value) -> Result<Value, ErrorKind> {
         match self.send(action, input).await? {
-            OperationOutput::Body(body) => Ok(serde_json::from_slice(&body).unwrap_or_default()),
-            OperationOutput::EventStream(_) => panic!("{action} answers with events"),
+            OperationOutput::Body(body) | OperationOutput::Records(_, body) => {
+                Ok(serde_json::from_slice(&body).unwrap_or_default())
+            }
+            OperationOutput::EventStream(..) => panic!("{action} answers with events"),
         }
     }
 

@@ -13,6 +13,7 @@ mod invariants;
 mod leading;
 mod library_log;
 mod replication;
+mod room;
 mod terms;
 mod voters;
 mod writes;

@@ -73,6 +73,8 @@ struct Follower {
     is_commit_index_queued: bool,
     /// As of the follower's last answer.
     readers: Readers,
+    /// As of the follower's last answer, and true before the first one. `None` after a request has failed.
+    has_room: Option<bool>,
     /// How far the next probe goes back after a conflict. Doubles, because a follower's hint does not skip its entries of older terms.
     step_back: u64,
     is_fetching: bool,
@@ -104,6 +106,15 @@ impl Followers {
     pub(super) fn has_answered(&self, node: u64) -> bool {
         let mut all = self.all.iter();
         all.any(|follower| follower.session.node == node && follower.has_answered)
+    }
+
+    /// What `node` has said about its volume. `None` if it does not answer.
+    pub(super) fn has_room(&self, node: u64) -> Option<bool> {
+        self.all.iter().find(|it| it.session.node == node)?.has_room
+    }
+
+    pub(super) fn any_lacks_room(&self) -> bool {
+        self.all.iter().any(|it| it.has_room == Some(false))
     }
 
     fn of(&mut self, node: u64) -> Option<&mut Follower> {
@@ -171,6 +182,7 @@ impl Replica {
                     told_committed: 0,
                     is_commit_index_queued: false,
                     readers: Readers::Some,
+                    has_room: Some(true),
                     step_back: 1,
                     is_fetching: false,
                     reads: None,
@@ -326,11 +338,15 @@ impl Replica {
         answer: Option<&Answer>,
     ) -> Result<(), LogError> {
         let Some(Answer::Appended(answer)) = answer else {
+            if let Some(follower) = self.followers.of_session(sent.session) {
+                follower.has_room = None;
+            }
             self.on_unreachable(sent.session);
             return self.send_requests();
         };
         if let Some(follower) = self.followers.of_session(sent.session) {
             follower.readers = Readers::of(answer);
+            follower.has_room = Some(!answer.has_no_room);
         }
         match Appended::from_proto(answer).ok() {
             Some(Appended::Done) => return self.on_matched(sent.session, sent.end),
@@ -388,7 +404,10 @@ impl Replica {
         });
         self.step(MessageType::MsgAppendResponse, answer)?;
         let progress = self.raft.prs().get(session.node);
-        if is_probed && progress.is_some_and(|progress| progress.next_idx <= self.log().end) {
+        if self.must_wait_for_room(session.node) {
+            self.raft.msgs.retain(|message| message.to != session.node);
+            self.on_unreachable(session);
+        } else if is_probed && progress.is_some_and(|it| it.next_idx <= self.log().end) {
             self.raft.send_append(session.node);
         }
         self.send_requests()?;

@@ -79,7 +79,7 @@ impl Batch {
             Ok(appended)
         });
         let answer = match appended {
-            Ok(Ok(appended)) => Answer::Appended(appended.to_proto(receiver.readers())),
+            Ok(Ok(appended)) => receiver.answer_with(appended),
             // Another stream has changed the log meanwhile. The leader's next probe shows how.
             Ok(Err(_)) => Answer::Unavailable("the log has changed".to_owned()),
             Err(error) => Answer::Unavailable(error.to_string()),

@@ -76,7 +76,7 @@ impl OneGroup {
 }
 
 fn done(readers: Readers) -> Answer {
-    Answer::Appended(Appended::Done.to_proto(readers))
+    Answer::Appended(Appended::Done.to_proto(readers, true))
 }
 
 #[tokio::test(start_paused = true)]

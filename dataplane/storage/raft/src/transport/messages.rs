@@ -215,7 +215,7 @@ impl Readers {
 }
 
 impl Appended {
-    pub(crate) fn to_proto(self, readers: Readers) -> pb::Appended {
+    pub(crate) fn to_proto(self, readers: Readers, has_room: bool) -> pb::Appended {
         let (outcome, vote, common_entries_max) = match self {
             Self::Done => (Outcome::Done, None, None),
             Self::Conflict(common) => (Outcome::Conflict, None, Some(common)),
@@ -227,6 +227,7 @@ impl Appended {
             vote,
             common_entries_max,
             has_no_readers: readers == Readers::None,
+            has_no_room: !has_room,
         }
     }
 

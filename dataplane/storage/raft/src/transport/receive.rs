@@ -22,6 +22,7 @@ use crate::lifecycle::Lifecycle;
 use crate::log_state::LogState;
 use crate::membership::joining;
 use crate::pod_loop::ReplicaHandle;
+use crate::proto::response::Answer;
 use crate::replica::{Campaign, Replica};
 use crate::types::{LeaderId, Vote, end_of};
 
@@ -74,12 +75,15 @@ impl Receiver<'_> {
         Box::pin(Lifecycle(self.0).stop_if_failed(replica)).await
     }
 
-    pub(super) fn readers(self) -> Readers {
-        if self.0.has_readers.load(Ordering::Relaxed) {
+    /// The answer to entries, with what the leader must know about this replica.
+    pub(super) fn answer_with(self, appended: Appended) -> Answer {
+        let readers = if self.0.has_readers.load(Ordering::Relaxed) {
             Readers::Some
         } else {
             Readers::None
-        }
+        };
+        let has_room = self.0.settings.room.has(self.0.journal.shard());
+        Answer::Appended(appended.to_proto(readers, has_room))
     }
 
     /// Notes a sign of life of `leader`. Fails if this replica has refused its log.

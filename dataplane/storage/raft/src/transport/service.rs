@@ -177,8 +177,7 @@ async fn replica_answer(
             let request = AppendEntries::from_proto(shard, request).map_err(text)?;
             let receiver = group.receiver();
             let answer = receiver.append_entries(request, created_at).await;
-            let answer = answer.map_err(text)?.to_proto(receiver.readers());
-            Ok(Answer::Appended(answer))
+            Ok(receiver.answer_with(answer.map_err(text)?))
         }
         // Boxed, so that the future for entries is small.
         other => Box::pin(rare_answer(&group, shard, other)).await,

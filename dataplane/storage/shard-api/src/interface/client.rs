@@ -10,6 +10,7 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::SizeReports;
+use anabranch_domain::size_limit::Spans;
 use anabranch_domain::{HighWatermark, LoadCounts, LoadPeriod, Resolution, ShardUid, Timestamp};
 use tokio::time::Instant;
 
@@ -137,6 +138,11 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
     /// What the processes that answer within a few seconds know about the sizes of the shards of `streams`.
     async fn sizes(&self, _streams: &[Arc<Stream>]) -> SizeReports {
         SizeReports::new()
+    }
+
+    /// How the bytes of `stream` are spread over time, as far as processes answer within a few seconds.
+    async fn spans(&self, _stream: &Arc<Stream>) -> Spans {
+        Spans::default()
     }
 
     /// The distribution of the shard's load over hash keys. `None` if it had no writes lately.

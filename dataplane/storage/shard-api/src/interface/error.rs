@@ -16,7 +16,7 @@ pub enum AppendError {
     /// A child shard accepts no records until its parents are closed.
     #[error("the shard is not active yet")]
     NotActive,
-    #[error("free disk space is below the reserve")]
+    #[error("there is too little free disk space for the stream")]
     StorageLow,
     #[error("{waiting_bytes} bytes are queued for writing, the limit is {limit_bytes}")]
     Overloaded {

@@ -33,4 +33,18 @@ pub struct ReadLimits {
     pub records_max: usize,
     /// Stored bytes. A first record that is larger is returned alone.
     pub bytes_max: usize,
+    /// The memory that the reader has reserved for the whole log entries of the records. If the first entry is larger, the batch
+    /// has only its [description](crate::ReadBatch::oversized).
+    pub entry_bytes_max: usize,
+}
+
+impl ReadLimits {
+    /// Limits for a reader that takes an entry of any size.
+    pub const fn new(records_max: usize, bytes_max: usize) -> Self {
+        Self {
+            records_max,
+            bytes_max,
+            entry_bytes_max: usize::MAX,
+        }
+    }
 }

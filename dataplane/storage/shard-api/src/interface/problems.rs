@@ -1,6 +1,7 @@
 //! What is wrong with a process that stores records, as `anabranch status` shows it.
 
-use anabranch_domain::{PodName, ShardUid};
+use anabranch_domain::size::bytes_text;
+use anabranch_domain::{PodName, ShardUid, StreamName};
 use anabranch_store::entry::KeyFingerprint;
 
 use crate::feature_level::UnsupportedRelease;
@@ -24,6 +25,8 @@ pub struct ServerProblem {
     pub advice: String,
     /// Whether puts or reads fail.
     pub is_error: bool,
+    /// The streams that use a low volume, with their bytes. They are not in the text, because not every caller may know them.
+    pub volume_users: Vec<(StreamName, u64)>,
     kind: Kind,
 }
 
@@ -35,6 +38,7 @@ impl ServerProblem {
             text,
             advice: advice.to_owned(),
             is_error: false,
+            volume_users: Vec::new(),
             kind: Kind::Other,
         }
     }
@@ -46,11 +50,32 @@ impl ServerProblem {
         }
     }
 
-    pub fn of_low_disk() -> Self {
+    pub fn of_low_volume(text: String, volume_users: Vec<(StreamName, u64)>) -> Self {
+        Self {
+            volume_users,
+            ..Self::warning(text, &room_advice("STREAM"))
+        }
+    }
+
+    pub fn of_shard_without_room() -> Self {
         Self::error(
-            "Free disk space is below the reserve, so records are rejected.".to_owned(),
-            "Add disk space, or delete a stream that is not needed.",
+            "Puts are throttled, because there is too little free disk space for this stream."
+                .to_owned(),
+            &room_advice("STREAM"),
         )
+    }
+
+    /// Adds the users of a low volume to the text and to the advice.
+    pub fn name_volume_users(&mut self) {
+        let Some((first, _)) = self.volume_users.first() else {
+            return;
+        };
+        let users = self.volume_users.iter();
+        let users: Vec<_> = users
+            .map(|(stream, bytes)| format!("{stream} ({})", bytes_text(*bytes)))
+            .collect();
+        self.text = format!("{} It holds {}.", self.text, users.join(", "));
+        self.advice = room_advice(first.as_str());
     }
 
     /// A warning, because shards with other replicas go on. A shard that it stops has an error of its own.
@@ -96,10 +121,24 @@ impl ServerProblem {
     }
 }
 
+fn room_advice(stream: &str) -> String {
+    format!(
+        "Add disk space, remove records with `anabranch streams purge {stream} --before 1h`, or bound the stream with \
+         `anabranch streams update {stream} --max-size SIZE`."
+    )
+}
+
 impl From<ServerProblem> for pb::Problem {
     fn from(problem: ServerProblem) -> Self {
         let shard_uid = problem.shard.map(|uid| uid.to_bytes().to_vec());
+        let users = problem.volume_users.into_iter();
         Self {
+            volume_users: users
+                .map(|(stream, bytes)| pb::VolumeUser {
+                    stream: stream.to_string(),
+                    bytes,
+                })
+                .collect(),
             text: problem.text,
             advice: problem.advice,
             is_error: problem.is_error,

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use anabranch_domain::{HashKey, HighWatermark, Timestamp};
-use anabranch_store::entry::{BatchView, Entry, EntryError, EntryKind, HEADER_LEN, KeyRing};
+use anabranch_store::entry::{
+    BatchView, Entry, EntryError, EntryKind, Envelope, HEADER_LEN, KeyRing,
+};
 use bytes::Bytes;
 
 use crate::interface::position::{ReadLimits, Resume};
@@ -40,12 +42,24 @@ pub struct ReadBatch {
     slices: Vec<DecodedSlice>,
     records: usize,
     bytes: usize,
+    entry_bytes: usize,
+    /// The entry that an empty batch has left out, because it exceeds [`ReadLimits::entry_bytes_max`].
+    pub oversized: Option<OversizedEntry>,
     /// Where the next read starts.
     pub next: Resume,
     /// The shard's high watermark at the time of the read.
     pub high_watermark: HighWatermark,
     /// True if the replica may lag: `high_watermark` may miss acknowledged records.
     pub may_be_behind: bool,
+}
+
+/// An entry for which a reader has to reserve more memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OversizedEntry {
+    pub bytes: usize,
+    /// Of the first record that the read would have returned.
+    pub ordinal: u64,
+    pub arrival: Timestamp,
 }
 
 /// A log entry, and the range of its records that was read.
@@ -75,6 +89,8 @@ impl ReadBatch {
             slices: Vec::new(),
             records: 0,
             bytes: 0,
+            entry_bytes: 0,
+            oversized: None,
             next,
             high_watermark,
             may_be_behind: false,
@@ -96,6 +112,7 @@ impl ReadBatch {
             let take = take.min(envelope.record_count.saturating_sub(skip));
             batch.records += take as usize;
             batch.bytes += entry.payload().len();
+            batch.entry_bytes += entry_bytes(&envelope);
             batch.slices.push(DecodedSlice {
                 view: BatchView::open(&entry, keys)?,
                 arrival: envelope.time,
@@ -117,31 +134,35 @@ impl ReadBatch {
         })
     }
 
-    /// Removes entries from the end until the [`Self::slices`] fit into a message of `bytes_max`. The first one stays.
-    ///
-    /// The limits of a read count records, but a message has the whole entries in which the read begins and ends.
-    pub fn shorten_to_message(&mut self, bytes_max: usize) {
-        let mut bytes = 0;
-        let is_too_far = |slice: &DecodedSlice| {
-            bytes += slice.entry.payload().len() + SLICE_OVERHEAD_BYTES;
-            bytes > bytes_max
-        };
-        let kept = self.slices.iter().position(is_too_far);
-        let Some(kept) = kept
-            .map(|it| it.max(1))
-            .filter(|it| *it < self.slices.len())
-        else {
-            return;
-        };
-        let first_removed = &self.slices[kept];
-        self.next = Resume {
-            log_index: first_removed.entry.key().index,
-            ordinal: first_removed.first_ordinal + u64::from(first_removed.skip),
-        };
-        self.slices.truncate(kept);
-        self.records = self.slices.iter().map(|slice| slice.take as usize).sum();
-        let payloads = self.slices.iter().map(|slice| slice.entry.payload().len());
-        self.bytes = self.bytes.min(payloads.sum());
+    /// The size of the whole entries in which the records are, in memory or in a message.
+    pub fn entry_bytes(&self) -> usize {
+        self.entry_bytes
+    }
+
+    /// The ordinal and the arrival time of the first record, also if its entry is oversized.
+    pub fn first(&self) -> Option<(u64, Timestamp)> {
+        let slice = self.slices.first();
+        let read = slice.map(|it| (it.first_ordinal + u64::from(it.skip), it.arrival));
+        read.or(self.oversized.map(|it| (it.ordinal, it.arrival)))
+    }
+
+    /// Whether the entry with `header` has unread records, and does not fit beside the others. It then ends the batch.
+    pub fn ends_before(&mut self, header: &Envelope, limits: &ReadLimits) -> bool {
+        let bytes = entry_bytes(header);
+        let ends =
+            self.has_unread_records(header) && self.entry_bytes + bytes > limits.entry_bytes_max;
+        if ends && self.is_empty() {
+            self.oversized = Some(OversizedEntry {
+                bytes,
+                ordinal: self.next.ordinal.max(header.first_ordinal),
+                arrival: header.time,
+            });
+        }
+        ends
+    }
+
+    fn has_unread_records(&self, header: &Envelope) -> bool {
+        header.kind == EntryKind::Append && header.next_ordinal() > self.next.ordinal
     }
 
     pub fn len(&self) -> usize {
@@ -205,11 +226,12 @@ impl ReadBatch {
             log_index: envelope.position.index + 1,
             ordinal: self.next.ordinal.max(envelope.next_ordinal()),
         };
-        let has_records =
-            envelope.kind == EntryKind::Append && envelope.next_ordinal() > self.next.ordinal;
-        if !has_records {
+        if !self.has_unread_records(envelope) {
             self.next = after;
             return Ok(true);
+        }
+        if self.ends_before(envelope, limits) {
+            return Ok(false);
         }
         let skip = self.next.ordinal.saturating_sub(envelope.first_ordinal);
         let skip = u32::try_from(skip).expect("the batch position lies inside the entry");
@@ -234,6 +256,7 @@ impl ReadBatch {
             }
         };
         if slice.take > 0 {
+            self.entry_bytes += entry_bytes(envelope);
             self.slices.push(slice);
         }
         Ok(is_whole && self.records < limits.records_max && self.bytes < limits.bytes_max)
@@ -268,6 +291,10 @@ impl ReadBatch {
         slice.take = u32::try_from(take).expect("at most the entry's record count");
         Ok(bytes)
     }
+}
+
+fn entry_bytes(header: &Envelope) -> usize {
+    header.payload_len as usize + SLICE_OVERHEAD_BYTES
 }
 
 impl DecodedSlice {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::size::{LogStart, ReplicaSize, SizeReports, shards_to_measure};
+use anabranch_domain::size_limit::{Span, Spans};
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use futures_util::future::join_all;
 use tracing::debug;
@@ -31,6 +32,26 @@ pub(super) async fn reports(pods: &ShardPods, streams: &[Arc<Stream>]) -> SizeRe
     reports
 }
 
+/// Leaves out the pods that are known to be silent, because puts may wait for this.
+pub(super) async fn spans(pods: &ShardPods, stream: &Arc<Stream>) -> Spans {
+    let mut calls = Vec::new();
+    for (pod, request) in requests(std::slice::from_ref(stream)) {
+        if !pods.is_silent(&pod) {
+            calls.push(within(TIMEOUT, async move {
+                pods.client(&pod)?.spans(request).await
+            }));
+        }
+    }
+    let responses = join_all(calls).await.into_iter().flatten();
+    let mut all = Spans::default();
+    for shard in responses.flat_map(|response| response.shards) {
+        if let Ok(uid) = messages::uid_from(&shard.uid) {
+            all.add(uid, shard.to_spans());
+        }
+    }
+    all
+}
+
 fn requests(streams: &[Arc<Stream>]) -> BTreeMap<PodName, pb::SizesRequest> {
     let mut requests = BTreeMap::<PodName, pb::SizesRequest>::new();
     for stream in streams {
@@ -53,6 +74,26 @@ async fn ask(pods: &ShardPods, pod: PodName, request: pb::SizesRequest) -> Vec<p
             debug!(%pod, %error, "no sizes from the pod");
             Vec::new()
         }
+    }
+}
+
+impl pb::ShardSpans {
+    pub fn of(shard: ShardUid, spans: &[Span]) -> Self {
+        Self {
+            uid: shard.to_bytes().to_vec().into(),
+            since_ms: spans.iter().map(|span| span.since.as_millis()).collect(),
+            bytes: spans.iter().map(|span| span.bytes).collect(),
+        }
+    }
+
+    fn to_spans(&self) -> Vec<Span> {
+        let spans = self.since_ms.iter().zip(&self.bytes);
+        spans
+            .map(|(since, bytes)| Span {
+                since: Timestamp::from_millis(*since),
+                bytes: *bytes,
+            })
+            .collect()
     }
 }
 

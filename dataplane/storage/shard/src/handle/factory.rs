@@ -16,6 +16,7 @@ use crate::append::admission::Budget;
 use crate::pod::shared::Shared;
 use crate::retention::expiry::Expiry;
 use crate::retention::oldest::OldestRecord;
+use crate::retention::spans::OldestSpans;
 
 /// The replica number of the only voter in groups of one replica.
 pub(crate) const SINGLE_REPLICA: u64 = 1;
@@ -55,7 +56,9 @@ impl HandleFactory {
             actor: Mutex::new(Actor::new(uid, limits)),
             is_batching: AtomicBool::new(false),
             has_load_failed: AtomicBool::new(false),
+            is_handing_over: AtomicBool::new(false),
             expiry: Expiry::default(),
+            spans: OldestSpans::default(),
             oldest: OldestRecord::default(),
             shared: self.shared.clone(),
             running_groups: self.running_groups.clone(),

@@ -1,10 +1,12 @@
 //! Collects the problems of this process and of its shards, for the status of their streams.
 
+use anabranch_raft::Room;
 use anabranch_shard_api::ServerProblem;
 use anabranch_store::{Regrouping, Unwritable};
 
 use crate::ShardRegistry;
 use crate::health::faults::SUPERSEDED;
+use crate::local::shards::is_closed;
 
 /// A busy store that keeps up has a few segments that wait for regrouping, which is far less.
 const REGROUP_WAITING_BYTES_MAX: u64 = 8 << 30;
@@ -20,6 +22,8 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
     } else {
         problems.extend(registry.budget().problem());
     }
+    let space = registry.shared().space.lock().clone();
+    problems.extend(space.and_then(|it| it.problem(registry.peers().is_some())));
     problems.extend(of_regrouping(registry.store().regrouping()));
     if faults.is_superseded() {
         let advice = "Send the clients to the installation that was restored from the bucket.";
@@ -35,6 +39,9 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
     let differences = faults.differences();
     for shard in registry.handles() {
         problems.extend(differences.problem_of(shard.group()));
+        if shard.group().room() == Room::Nowhere && !is_closed(&shard) {
+            problems.push(ServerProblem::of_shard_without_room().in_shard(shard.uid()));
+        }
         if let Some(invariant) = shard.journal().broken_invariant() {
             problems.push(of_broken_invariant(invariant).in_shard(shard.uid()));
         }

@@ -129,10 +129,7 @@ async fn only_consumers_count_as_read_load() {
     let shard = cluster.shard(0);
     cluster.create(&shard).await;
     appended(cluster.append(&shard, &["a"], 1).await);
-    let limits = ReadLimits {
-        records_max: 100,
-        bytes_max: 1 << 20,
-    };
+    let limits = ReadLimits::new(100, 1 << 20);
     for (reader, is_load) in [
         (Reader::Search, false),
         (Reader::FanOut, false),

@@ -5,6 +5,7 @@
 
 mod appends;
 mod client;
+mod reserved_read;
 mod scrape;
 mod tuning;
 
@@ -15,7 +16,7 @@ use std::sync::atomic::Ordering;
 
 use anabranch_domain::load_meter::{LoadReport, Read};
 use anabranch_domain::{HighWatermark, ShardPhase, ShardUid};
-use anabranch_process::Clock;
+use anabranch_process::{Clock, Holder, Reservation};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, ReadMode, Reader, Resume, ShardRef,
     Unread,
@@ -81,10 +82,11 @@ impl ServedShards {
     ) -> Result<ReadBatch, ReadError> {
         let slot = self.slots.of(shard_ref);
         let handle = slot.handle(&self.registry);
-        self.read_from(&slot, &handle, from, limits, mode).await
+        let (batch, _) = self.read_from(&slot, &handle, from, limits, mode).await?;
+        Ok(batch)
     }
 
-    /// Like [`Self::read`], from a replica or an archived shard.
+    /// Like [`Self::read`], from a replica or an archived shard. Also returns the memory of the batch.
     pub(crate) async fn read_from(
         &self,
         slot: &Slot,
@@ -92,7 +94,7 @@ impl ServedShards {
         from: ReadFrom,
         limits: ReadLimits,
         ReadMode { reader, freshness }: ReadMode,
-    ) -> Result<ReadBatch, ReadError> {
+    ) -> Result<(ReadBatch, Reservation), ReadError> {
         let uid = slot.shard.uid;
         if freshness != Freshness::Applied {
             handle.check_leading()?;
@@ -105,11 +107,14 @@ impl ServedShards {
             Reader::Polling | Reader::DelegatedPoll | Reader::FanOut => SlowRead::Poll,
             Reader::Search => SlowRead::Wait,
         };
-        let mut batch = handle
-            .read_with(ReadFrom::Resume(start), limits, if_slow)
-            .await?;
+        let stream = Holder::group(&slot.shard.stream);
+        let reading = reserved_read::read(handle, stream, start, limits, if_slow);
+        let (mut batch, memory) = reading.await?;
         if reader == Reader::Polling {
             batch = self.registry.retention().unless_withheld(uid, start, batch);
+            if batch.oversized.is_some() {
+                self.give_back_poll(slot);
+            }
         }
         if freshness == Freshness::Current && batch.is_at_end() && !batch.is_at_end_of_closed() {
             let confirmed = confirm_batch(handle, batch, limits, reader).await;
@@ -132,7 +137,7 @@ impl ServedShards {
             }
             self.meter_read(slot, &batch, reader);
         }
-        Ok(batch)
+        Ok((batch, memory))
     }
 
     /// Counts a `GetRecords` call against the shard's limit.

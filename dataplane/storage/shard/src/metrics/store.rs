@@ -1,10 +1,14 @@
 //! Metrics of the store: duration and size of group commits, and disk usage.
 
+use std::time::Duration;
+
+use anabranch_domain::StreamName;
 use anabranch_process::LATENCY_BUCKETS_SECONDS;
-use anabranch_store::{GroupCommitStats, Regrouping, Reserve, StoreObserver, Usage};
+use anabranch_store::{GroupCommitStats, Regrouping, StoreObserver, Usage};
 use prometheus::{
-    Histogram, IntCounter, IntGauge, Registry, register_histogram_with_registry,
-    register_int_counter_with_registry, register_int_gauge_with_registry,
+    Gauge, Histogram, IntCounter, IntGauge, IntGaugeVec, Registry,
+    register_histogram_with_registry, register_int_counter_with_registry,
+    register_int_gauge_with_registry,
 };
 
 #[derive(Debug, Clone)]
@@ -18,6 +22,9 @@ pub struct StoreMetrics {
     refusals: IntCounter,
     disk_bytes: IntGauge,
     free_bytes: IntGauge,
+    room_bytes: IntGauge,
+    full_in_seconds: Gauge,
+    stream_bytes: IntGaugeVec,
     low: IntGauge,
     damaged: IntGauge,
     replaced: IntGauge,
@@ -80,9 +87,24 @@ impl StoreMetrics {
                 "anabranch_store_free_bytes",
                 "Free bytes on the file system",
             )?,
+            room_bytes: gauge(
+                "anabranch_store_room_bytes",
+                "Bytes of records that fit on the volume before only the reserve is free",
+            )?,
+            full_in_seconds: prometheus::register_gauge_with_registry!(
+                "anabranch_store_full_in_seconds",
+                "Time until the volume is full, at the growth of the last five minutes. Infinite without growth",
+                registry
+            )?,
+            stream_bytes: prometheus::register_int_gauge_vec_with_registry!(
+                "anabranch_store_stream_bytes",
+                "Bytes on this volume of up to three streams: those that are throttled for filling it, and the largest",
+                &["stream"],
+                registry
+            )?,
             low: gauge(
                 "anabranch_store_low",
-                "1 while free space is below the reserve and puts are rejected, otherwise 0",
+                "1 while only the reserve is free and the volume takes no records, otherwise 0",
             )?,
             damaged: gauge(
                 "anabranch_store_damaged_entries",
@@ -131,7 +153,19 @@ impl StoreMetrics {
     pub fn set_usage(&self, usage: &Usage) {
         self.disk_bytes.set(gauge(usage.disk_bytes));
         self.free_bytes.set(gauge(usage.free_bytes));
-        self.low.set(i64::from(usage.reserve == Reserve::Low));
+        self.room_bytes.set(gauge(usage.room_bytes));
+        self.low.set(i64::from(usage.room_bytes == 0));
+    }
+
+    /// Sets when the volume will be full, and which streams use it.
+    pub(crate) fn set_outlook(&self, full_in: Option<Duration>, users: &[(StreamName, u64)]) {
+        let seconds = full_in.map_or(f64::INFINITY, |it| it.as_secs_f64());
+        self.full_in_seconds.set(seconds);
+        self.stream_bytes.reset();
+        for (stream, bytes) in users {
+            let series = self.stream_bytes.with_label_values(&[stream.as_str()]);
+            series.set(gauge(*bytes));
+        }
     }
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anabranch_domain::health::OVERLOADED_AFTER;
 use anabranch_domain::shard_state::{BytesByAge, RetryWindow};
-use anabranch_process::{Admission, Overload};
-use anabranch_shard_api::{ReadLimits, ServerProblem};
+use anabranch_process::{Admission, MemoryPool, Overload};
+use anabranch_shard_api::ServerProblem;
 use anabranch_store::{Store, StoreError};
 use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
 use tokio::time::Instant;
@@ -18,8 +18,6 @@ use crate::ShardLimits;
 
 /// The target for the queueing delay of appends: a third of the time after which a gateway resends an append.
 const DELAY_TARGET: Duration = Duration::from_millis(500);
-/// The smallest share of the read budget. Five reads of this size per second keep up with a shard at its write limit.
-const READ_BYTES_MIN: usize = 256 << 10;
 /// The value of the label `cause` if the memory for append tokens is full.
 const TOKENS: &str = "tokens";
 
@@ -31,16 +29,13 @@ pub struct PodBudget {
     token_bytes_max: usize,
     /// How many appends may still get a token before the retry window is computed again.
     tokens_left: AtomicUsize,
-    read_bytes_max: usize,
-    running_reads: AtomicUsize,
+    /// The entries that reads hold. It has half of the memory for reads, because a response is a copy of them.
+    pub(crate) reads: MemoryPool,
     created: Instant,
     throttled: IntCounterVec,
     window_seconds: IntGauge,
     window_bytes: IntGauge,
 }
-
-/// A read that counts as running until this is dropped.
-pub(crate) struct RunningRead<'a>(&'a AtomicUsize);
 
 impl PodBudget {
     pub(crate) fn new(limits: &ShardLimits) -> Self {
@@ -54,8 +49,7 @@ impl PodBudget {
             append_bytes_max: limits.total_inflight_bytes_max,
             token_bytes_max: limits.token_bytes_max,
             tokens_left: AtomicUsize::new(usize::MAX),
-            read_bytes_max: limits.read_bytes_max,
-            running_reads: AtomicUsize::new(0),
+            reads: MemoryPool::new(limits.read_bytes_max / 2),
             created: Instant::now(),
             throttled: IntCounterVec::new(throttled, &["cause"]).expect("the names are valid"),
             window_seconds: gauge(
@@ -138,45 +132,5 @@ impl PodBudget {
     pub(crate) fn report_retry_window(&self, length: Duration, bytes: usize) {
         self.window_seconds.set(length.as_secs().cast_signed());
         self.window_bytes.set((bytes as u64).cast_signed());
-    }
-
-    /// Makes a read smaller if others run. The n-th concurrent read gets 1/(4n) of the budget, so thirty reads fit.
-    pub(crate) fn share_read(&self, limits: ReadLimits) -> (ReadLimits, RunningRead<'_>) {
-        let running = self.running_reads.fetch_add(1, Relaxed) + 1;
-        let share = READ_BYTES_MIN.max(self.read_bytes_max / 4 / running);
-        let limits = ReadLimits {
-            bytes_max: limits.bytes_max.min(share),
-            ..limits
-        };
-        (limits, RunningRead(&self.running_reads))
-    }
-}
-
-impl Drop for RunningRead<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn concurrent_reads_get_smaller() {
-        let budget = PodBudget::new(&ShardLimits {
-            read_bytes_max: 64 << 20,
-            ..ShardLimits::default()
-        });
-        let wanted = ReadLimits {
-            records_max: 1,
-            bytes_max: 10 << 20,
-        };
-        let reads: Vec<_> = (0..100).map(|_| budget.share_read(wanted)).collect();
-        let sizes: Vec<_> = reads.iter().map(|(it, _)| it.bytes_max).collect();
-        assert_eq!((sizes[0], sizes[99]), (10 << 20, READ_BYTES_MIN));
-        assert!(sizes[..30].iter().sum::<usize>() <= 64 << 20);
-        drop(reads);
-        assert_eq!(budget.share_read(wanted).0, wanted);
     }
 }

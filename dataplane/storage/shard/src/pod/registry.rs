@@ -313,6 +313,11 @@ impl ShardRegistry {
         &self.settings.damage
     }
 
+    /// The shards whose entries fit on this volume.
+    pub fn room(&self) -> &anabranch_raft::VolumeRoom {
+        &self.settings.room
+    }
+
     /// The rate limit for data that is sent to lagging followers.
     pub fn follower_throttle(&self) -> &Arc<FollowerThrottle> {
         &self.settings.follower_throttle

@@ -6,9 +6,10 @@ use anabranch_process::Clock;
 use anabranch_raft::Damage;
 use anabranch_store::Store;
 use anabranch_store::entry::KeyRing;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use crate::pod::disk_turns::DiskTurns;
+use crate::volume::space::Space;
 use crate::{Faults, PodBudget, RetentionRules, ShardLimits, Tier};
 
 pub(crate) struct Shared {
@@ -24,6 +25,8 @@ pub(crate) struct Shared {
     /// A move of entries to the bucket holds this lock for reading. A trim that counts entries from the start of a log holds it
     /// for writing, so that the start does not move meanwhile.
     pub offloads: tokio::sync::RwLock<()>,
+    /// `None` before the first measurement of the volume.
+    pub space: Mutex<Option<Space>>,
     keys: RwLock<Arc<KeyRing>>,
 }
 
@@ -43,6 +46,7 @@ impl Shared {
             retention: RetentionRules::new(clock.clone()),
             store,
             clock,
+            space: Mutex::default(),
             tier: OnceLock::new(),
             offloads: tokio::sync::RwLock::default(),
             keys: RwLock::new(Arc::new(keys)),

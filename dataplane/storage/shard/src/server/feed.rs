@@ -71,7 +71,7 @@ impl ShardServer {
         read: &pb::ReadRequest,
         wait: Duration,
     ) -> Result<Option<Outcome>, Status> {
-        let call = match Box::pin(self.begin_read(read)).await? {
+        let mut call = match Box::pin(self.begin_read(read)).await? {
             Ok(call) => call,
             Err(refusal) => return Ok(Some(refusal)),
         };

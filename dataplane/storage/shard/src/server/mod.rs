@@ -18,16 +18,16 @@ pub(crate) mod state_host;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::{ReplicaId, Timestamp};
-use anabranch_net::MESSAGE_BYTES_MAX;
+use anabranch_domain::{ReplicaId, ShardUid, Timestamp};
 use anabranch_net::grpc::Compressing;
+use anabranch_net::{HeldUntilSent, MESSAGE_BYTES_MAX};
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
 use anabranch_shard_api::{
     GatewayReports, KeyFile, Malformed, OwnedShardRef, StateRequest, StateResponse, feature_level,
     messages, proto as pb, refused,
 };
-use anabranch_store::{Reserve, Store};
+use anabranch_store::Store;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +37,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{ControlError, ShardHandle};
 use crate::health::problems::problems_of;
 use crate::local::shards::{self, ServedShards};
-use crate::local::sizes::sizes_of;
+use crate::local::sizes::{sizes_of, spans_of};
 use crate::server::appends::AppendService;
 use crate::server::reads::Carrier;
 use crate::server::refusals::{RequestError, encryption_key, shard_ref};
@@ -122,6 +122,11 @@ impl ShardServer {
         Ok((shard_ref, handle))
     }
 
+    fn log_of(&self, uid: ShardUid) -> Option<Arc<ShardHandle>> {
+        let known = self.served.registry.known(uid);
+        known.filter(|_| self.manifest.has(uid))
+    }
+
     fn append_service(&self) -> AppendService {
         AppendService {
             served: Arc::clone(&self.served),
@@ -134,6 +139,11 @@ impl ShardServer {
 
 fn malformed(malformed: Malformed) -> Status {
     Status::invalid_argument(malformed.to_string())
+}
+
+fn uids_of(request: &pb::SizesRequest) -> Result<Vec<ShardUid>, Status> {
+    let uids = request.uids.iter().map(|uid| messages::uid_from(uid));
+    uids.collect::<Result<_, _>>().map_err(malformed)
 }
 
 fn control_response<T>(outcome: Result<T, ControlError>) -> pb::ControlResponse {
@@ -181,11 +191,13 @@ impl ShardService for ShardServer {
 
     async fn read(&self, request: Request<pb::ReadRequest>) -> RpcResult<pb::ReadResponse> {
         let request = request.get_ref();
-        let outcome = match self.begin_read(request).await? {
-            Ok(call) => call.respond(request, Carrier::Call).await,
-            Err(refusal) => Some(refusal),
+        let (outcome, memory) = match self.begin_read(request).await? {
+            Ok(mut call) => (call.respond(request, Carrier::Call).await, call.memory),
+            Err(refusal) => (Some(refusal), None),
         };
-        Ok(Response::new(pb::ReadResponse { outcome }))
+        let mut response = Response::new(pb::ReadResponse { outcome });
+        response.extensions_mut().insert(HeldUntilSent::new(memory));
+        Ok(response)
     }
 
     async fn feed(
@@ -392,20 +404,22 @@ impl ShardService for ShardServer {
     }
 
     async fn sizes(&self, request: Request<pb::SizesRequest>) -> RpcResult<pb::SizesResponse> {
-        let uids: Result<Vec<_>, _> = request
-            .get_ref()
-            .uids
-            .iter()
-            .map(|uid| messages::uid_from(uid))
-            .collect();
-        let registry = &self.served.registry;
-        let log_of = |uid| registry.known(uid).filter(|_| self.manifest.has(uid));
-        let sizes = sizes_of(registry, uids.map_err(malformed)?, log_of).await;
+        let uids = uids_of(request.get_ref())?;
+        let sizes = sizes_of(&self.served.registry, uids, |uid| self.log_of(uid)).await;
         Ok(Response::new(pb::SizesResponse {
             sizes: sizes
                 .into_iter()
                 .map(|(uid, size)| pb::ReplicaSize::of(uid, size))
                 .collect(),
+        }))
+    }
+
+    async fn spans(&self, request: Request<pb::SizesRequest>) -> RpcResult<pb::SpansResponse> {
+        let uids = uids_of(request.get_ref())?;
+        let spans = spans_of(&self.served.registry, uids, |uid| self.log_of(uid)).await;
+        let shards = spans.iter().map(|(uid, it)| pb::ShardSpans::of(*uid, it));
+        Ok(Response::new(pb::SpansResponse {
+            shards: shards.collect(),
         }))
     }
 
@@ -497,7 +511,7 @@ impl ShardService for ShardServer {
             disk_used_bytes: usage.disk_bytes,
             disk_free_bytes: usage.free_bytes,
             overloaded_seconds: overloaded_for.as_secs(),
-            is_storage_low: usage.reserve == Reserve::Low,
+            is_storage_low: usage.room_bytes == 0,
             feature_level: feature_level::CURRENT,
         }))
     }

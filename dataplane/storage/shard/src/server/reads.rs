@@ -7,6 +7,7 @@ use std::time::Duration;
 use anabranch_domain::load_meter::Read;
 use anabranch_domain::{ShardPhase, ShardUid, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
+use anabranch_process::Reservation;
 use anabranch_raft::Journal;
 use anabranch_shard_api::proto::read_response::Outcome;
 use anabranch_shard_api::{
@@ -51,6 +52,7 @@ impl ShardServer {
                 slot: self.served.slots.of(shard_ref.borrowed()),
                 handle,
                 from,
+                memory: None,
             }),
             Err(error) => Err(Outcome::Refused(error.into_refused()?)),
         })
@@ -70,12 +72,14 @@ pub(super) struct ReadCall<'a> {
     slot: Arc<Slot>,
     pub handle: Arc<ShardHandle>,
     pub from: ReadFrom,
+    /// The memory of the records in the response.
+    pub memory: Option<Reservation>,
 }
 
 impl ReadCall<'_> {
     /// `None` only if the read does not fit the feed.
     pub(super) async fn respond(
-        &self,
+        &mut self,
         request: &pb::ReadRequest,
         carrier: Carrier,
     ) -> Option<Outcome> {
@@ -84,14 +88,14 @@ impl ReadCall<'_> {
     }
 
     async fn execute(
-        &self,
+        &mut self,
         request: &pb::ReadRequest,
         carrier: Carrier,
     ) -> Result<Option<Outcome>, ReadError> {
         let mode = mode_of(request);
         let is_poll = mode.reader == Reader::Polling;
         let mut limits = messages::limits_from(request);
-        limits.bytes_max = limits.bytes_max.min(BATCH_BYTES_MAX);
+        limits.entry_bytes_max = limits.entry_bytes_max.min(BATCH_BYTES_MAX);
         if request.may_delegate
             && !(is_poll && self.ends_within(UNDELEGATED_BYTES_MAX))
             && let Some(mut delegation) = self.delegate(mode).await?
@@ -110,11 +114,11 @@ impl ReadCall<'_> {
         if request.is_only_from_volume {
             self.check_on_volume().await?;
         }
-        let mut batch = self
+        let (batch, memory) = self
             .served
             .read_from(&self.slot, &self.handle, self.from, limits, mode)
             .await?;
-        batch.shorten_to_message(BATCH_BYTES_MAX);
+        self.memory = Some(memory);
         if is_poll {
             let shard = self.slot.shard.borrowed();
             self.served

@@ -81,10 +81,7 @@ pub(crate) fn records(texts: &[&str]) -> Append {
 }
 
 pub(crate) fn everything() -> ReadLimits {
-    ReadLimits {
-        records_max: 10_000,
-        bytes_max: 10 << 20,
-    }
+    ReadLimits::new(10_000, 10 << 20)
 }
 
 pub(crate) fn texts(batch: &ReadBatch) -> Vec<(u64, String)> {
@@ -392,10 +389,7 @@ async fn consecutive_reads_return_every_record_once() {
         }
         for (records_max, bytes_max) in [(1, 1_000), (4, 1_000), (100, 1), (100, 50), (100, 1_000)]
         {
-            let limits = ReadLimits {
-                records_max,
-                bytes_max,
-            };
+            let limits = ReadLimits::new(records_max, bytes_max);
             let mut from = ReadFrom::TrimHorizon;
             let mut read = Vec::new();
             loop {

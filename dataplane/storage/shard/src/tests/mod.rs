@@ -18,4 +18,5 @@ mod repair_test;
 pub(crate) mod replica_selector_test;
 pub(crate) mod replicated_test;
 mod rocks_test;
+mod room_test;
 pub(crate) mod serving_test;

@@ -86,10 +86,7 @@ fn a_search_does_not_report_the_end_from_before_an_election() {
     let cluster = Cluster::new();
     let first = cluster.append("a");
     cluster.wait_for_all(std::slice::from_ref(&first));
-    let limits = ReadLimits {
-        records_max: 1,
-        bytes_max: 1,
-    };
+    let limits = ReadLimits::new(1, 1);
     let before = cluster.run(1, |shard| async move {
         let read = shard.read(ReadFrom::Ordinal(1), limits).await;
         read.expect("a follower reads")

@@ -48,10 +48,7 @@ pub(crate) async fn subscribe(
     selector: &mut ReplicaSelector,
     count: usize,
 ) -> Vec<String> {
-    let limits = ReadLimits {
-        records_max: 7,
-        bytes_max: 1 << 20,
-    };
+    let limits = ReadLimits::new(7, 1 << 20);
     let mut from = ReadFrom::TrimHorizon;
     let mut received = Vec::new();
     while received.len() < count {

@@ -366,6 +366,7 @@ impl Cluster {
                 Err(
                     AppendError::NotLeader { .. }
                     | AppendError::OutcomeUnknown(_)
+                    | AppendError::Unavailable(_)
                     | AppendError::Log(_),
                 ) => {
                     slot = (slot + 1) % REPLICAS;

@@ -354,10 +354,7 @@ impl Cluster {
 
     /// All records, as `GetRecords` returns them.
     pub(crate) async fn poll(&self, shard: &Shard) -> Result<ReadBatch, ReadError> {
-        let limits = ReadLimits {
-            records_max: 100,
-            bytes_max: 1 << 20,
-        };
+        let limits = ReadLimits::new(100, 1 << 20);
         let read = self.shards.read(
             &self.stream,
             shard,

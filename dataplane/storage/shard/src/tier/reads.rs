@@ -87,7 +87,7 @@ pub(crate) async fn read(
                 let read = timeout(limit, Box::pin(cold.read(&keys, &limits, &mut batch))).await;
                 match read {
                     // The records that were read are valid. If there was an error, the next read meets it again.
-                    _ if !batch.is_empty() => return Ok(batch),
+                    _ if batch.first().is_some() => return Ok(batch),
                     Err(_) if if_slow == SlowRead::Wait => return Err(too_slow()),
                     Ok(Err(TierError::Bucket(BucketError::Missing { .. })))
                         if cold.has_start_moved() =>

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anabranch_bucket::CHUNKS_PAGE;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::size::{LogStart, ReplicaSize, shards_to_measure};
+use anabranch_domain::size_limit::Span;
 use anabranch_domain::tiering::{ChunkName, ChunkSizes};
 use anabranch_domain::{Backoff, ShardUid, Timestamp};
 use anabranch_raft::Journal;
@@ -59,14 +60,17 @@ struct ColdStart {
 #[derive(Clone, Copy, Debug)]
 struct RangeState {
     expired_before: Timestamp,
+    start_index: u64,
     end_index: u64,
 }
 
 impl RangeState {
     fn of(journal: &Journal) -> Option<Self> {
+        let cold = journal.cold_range()?;
         Some(Self {
+            start_index: cold.start_index,
             end_index: journal.visible()?.start,
-            expired_before: journal.cold_range()?.expired_before,
+            expired_before: cold.expired_before,
         })
     }
 }
@@ -74,6 +78,7 @@ impl RangeState {
 impl ColdStart {
     fn is_valid_for(self, range: RangeState) -> bool {
         match self.record.and_then(|record| record.arrival) {
+            Some(_) if range.start_index != self.range.start_index => false,
             Some(arrival) => {
                 range.expired_before <= arrival.max(self.range.expired_before).plus(EXPIRED_MAX)
             }
@@ -84,8 +89,11 @@ impl ColdStart {
 
 impl Measured {
     fn add(&mut self, chunk: &ChunkName) {
-        self.chunks
-            .push(chunk.first_ordinal..chunk.next_ordinal, chunk.bytes.into());
+        self.chunks.push(
+            chunk.first_ordinal..chunk.next_ordinal,
+            chunk.previous_time,
+            chunk.bytes.into(),
+        );
         self.end_index = chunk.end_index;
     }
 
@@ -93,6 +101,13 @@ impl Measured {
     fn start(&self, range: RangeState, local: Option<LogStart>) -> Option<LogStart> {
         let cold = self.cold_start?;
         cold.record.or(local.filter(|_| cold.is_valid_for(range)))
+    }
+
+    /// The spans of the unexpired records before the ordinal `end`. Empty while they are unknown.
+    fn spans_before(&self, end: u64) -> Vec<Span> {
+        let first = self.cold_start.and_then(|it| it.record);
+        let first = first.filter(|_| self.is_listed);
+        first.map_or_else(Vec::new, |first| self.chunks.spans(first.ordinal..end))
     }
 
     fn bytes_from(&mut self, start: Option<LogStart>) -> Option<u64> {
@@ -142,6 +157,7 @@ impl Subject {
             Self::Log(journal) => RangeState::of(journal),
             Self::Archive(listed) => Some(RangeState {
                 expired_before: listed.horizon.max(listed.archive.expired_before),
+                start_index: listed.archive.start_index,
                 end_index: listed.archive.end_index,
             }),
         }
@@ -322,6 +338,20 @@ impl Tier {
             bucket_bytes: known.and_then(|it| it.bytes_from(start)),
             ..local
         }
+    }
+
+    /// The spans of the records of a log that only the bucket has. The volume has those from `on_volume` on.
+    pub(crate) fn cold_spans(&self, journal: &Journal, on_volume: u64) -> Vec<Span> {
+        let state = self.state.lock();
+        let known = state.sizes.get(&journal.shard());
+        known.map_or_else(Vec::new, |known| known.spans_before(on_volume))
+    }
+
+    /// `None` unless the shard is archived, and this process measures it.
+    pub(crate) fn archived_spans(&self, shard: ShardUid) -> Option<Vec<Span>> {
+        let state = self.state.lock();
+        let known = state.sizes.get(&shard)?;
+        Some(known.spans_before(known.archived_end?))
     }
 
     /// `None` unless the shard is archived, and this process measures it.

@@ -204,10 +204,7 @@ async fn every_position_reads_across_the_boundary_also_after_a_restart() {
             );
             let unread = server.shard().unread(first).await.expect("counted");
             assert_eq!(unread.records, 66 - first);
-            let one = ReadLimits {
-                records_max: 1,
-                bytes_max: 1,
-            };
+            let one = ReadLimits::new(1, 1);
             let batch = server
                 .shard()
                 .read(ReadFrom::Ordinal(first), one)

@@ -16,6 +16,10 @@ export function StreamFields() {
         <TextField path="spec.retention" label="Retention" placeholder="24h" hint="From 1h to 365d." />
         <TextField path="spec.maxRecordSize" label="Largest record" placeholder="1Mi" hint="From 1Mi to 10Mi." />
       </div>
+      <div class="pair">
+        <TextField path="spec.maxSize" label="Maximum size" placeholder="no limit" hint="Of all records, such as 50Gi." />
+        <ChoiceField path="spec.whenFull" label="When full" options={{ Reject: 'Reject puts', DropOldest: 'Drop the oldest records' }} />
+      </div>
       <Checkbox
         label="Autoscaling"
         hint="Splits and merges shards by their load."

@@ -19,10 +19,7 @@ const TIME_MAX: Duration = Duration::from_millis(500);
 const BYTES_MAX: usize = 64 << 20;
 /// A dead letter has its time from the clock of a worker, which may be this far ahead.
 const CLOCK_MARGIN: Duration = Duration::from_mins(1);
-const LIMITS: ReadLimits = ReadLimits {
-    records_max: 500,
-    bytes_max: 1 << 20,
-};
+const LIMITS: ReadLimits = ReadLimits::new(500, 1 << 20);
 
 /// Where a page begins. Its token is `SHARD:ORDINAL`.
 #[derive(Clone, Copy)]

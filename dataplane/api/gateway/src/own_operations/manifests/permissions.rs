@@ -1,6 +1,7 @@
 //! The permissions of each change that a manifest can cause: those of the operation of Kinesis that makes the same change.
 
-use anabranch_domain::catalog::{Change, CreateConfiguredStream, Resource};
+use anabranch_catalog::manifests::StreamSettings;
+use anabranch_domain::catalog::{Change, CreateConfiguredStream, Resource, Stream};
 use anabranch_domain::quota::RETENTION_HOURS_MIN;
 use anabranch_wire::Action;
 
@@ -86,4 +87,21 @@ fn of_settings(creation: &CreateConfiguredStream) -> Vec<Action> {
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// A maximum size changes how many records the stream keeps, so it needs the same permissions as the retention.
+pub(super) fn of_size(change: &Change, current: Option<&Stream>) -> Option<Action> {
+    let Change::SetManifestSettings(new) = change else {
+        return None;
+    };
+    let before = current.and_then(StreamSettings::size_limit_of);
+    let after = StreamSettings::decode(new.settings.as_ref()).size_limit;
+    let is_tighter = after.is_some_and(|after| {
+        after.drops_more_than(before) || before.is_none_or(|before| after.bytes < before.bytes)
+    });
+    (after != before).then_some(if is_tighter {
+        Action::DecreaseStreamRetentionPeriod
+    } else {
+        Action::IncreaseStreamRetentionPeriod
+    })
 }

@@ -109,6 +109,10 @@ impl<'a> Plan<'a> {
         for further in permissions::further_actions(&change) {
             access.require(further.permission(), &subject.target)?;
         }
+        let current = self.snapshot.stream(&subject.stream);
+        if let Some(action) = permissions::of_size(&change, current.map(|it| &**it)) {
+            access.require(action.permission(), &subject.target)?;
+        }
         Ok(Step {
             subject,
             action,

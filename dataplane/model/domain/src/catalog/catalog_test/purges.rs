@@ -181,3 +181,25 @@ fn a_restore_point_lacks_purged_records_that_the_leader_still_has_and_no_later_o
         );
     }
 }
+
+#[test]
+fn drops_and_purges_keep_each_other_also_if_they_are_stored_at_the_same_time() {
+    let mut catalog = Catalog::with_stream(1);
+    catalog.scale("s", 2);
+    let drop_of = |catalog: &Catalog, second| PurgeStream {
+        purge: catalog
+            .stream("s")
+            .drop_before(Timestamp::from_secs(second)),
+        ..purge_of(catalog, 0)
+    };
+    let late_drop = drop_of(&catalog, 20);
+    catalog.apply(drop_of(&catalog, 10)).unwrap();
+    assert_eq!(ends(&catalog), [None; 3]);
+
+    catalog.apply(purge_of(&catalog, 5)).unwrap();
+    assert_eq!(catalog.stream("s").dropped_before().as_secs(), 10);
+    catalog.apply(late_drop).unwrap();
+    assert_eq!(catalog.stream("s").dropped_before().as_secs(), 20);
+    let purged = [Some(PurgeEnd::WHOLE_SHARD), Some(at(5)), Some(at(5))];
+    assert_eq!(ends(&catalog), purged);
+}

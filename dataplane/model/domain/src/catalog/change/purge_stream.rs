@@ -19,8 +19,12 @@ impl PurgeStream {
         let before = edit.serving_stream(&self.stream)?;
         // The replaced purge adds no record, and its positions may be those of a log that was rolled back since.
         let concurrent = (before.purge.as_ref()).filter(|_| before.purge != self.replaces);
+        let mut purge = self.purge.merge(concurrent.unwrap_or(&self.purge));
+        // A replica that is down has yet to drop these records.
+        let dropped_before = before.purge.as_ref().and_then(|it| it.dropped_before);
+        purge.dropped_before = purge.dropped_before.max(dropped_before);
         let stream = Stream {
-            purge: Some(self.purge.merge(concurrent.unwrap_or(&self.purge))),
+            purge: Some(purge),
             ..Stream::clone(before)
         };
         edit.put_stream(stream);

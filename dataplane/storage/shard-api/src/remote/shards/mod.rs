@@ -26,6 +26,7 @@ use anabranch_domain::health::GatewayReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::SizeReports;
+use anabranch_domain::size_limit::Spans;
 use anabranch_domain::{
     HighWatermark, LoadPeriod, PodName, Resolution, ShardUid, StreamName, Timestamp,
 };
@@ -349,6 +350,10 @@ impl ShardClient for RemoteShards {
 
     async fn sizes(&self, streams: &[Arc<Stream>]) -> SizeReports {
         super::sizes::reports(&self.pods, streams).await
+    }
+
+    async fn spans(&self, stream: &Arc<Stream>) -> Spans {
+        super::sizes::spans(&self.pods, stream).await
     }
 
     async fn server_problems(&self, catalog: &Snapshot) -> Vec<ServerProblem> {

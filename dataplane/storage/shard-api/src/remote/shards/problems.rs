@@ -82,14 +82,17 @@ fn reported(response: pb::DescribeResponse) -> Vec<ServerProblem> {
     let text = response.clock_problem;
     let advice = response.clock_advice;
     let clock = (!text.is_empty()).then(|| ServerProblem::warning(text, &advice));
-    let disk = response.is_storage_low.then(ServerProblem::of_low_disk);
     let others = response.problems.into_iter().map(problem_from);
-    clock.into_iter().chain(disk).chain(others).collect()
+    clock.into_iter().chain(others).collect()
 }
 
 fn problem_from(message: pb::Problem) -> ServerProblem {
     let mut problem = ServerProblem::warning(message.text, &message.advice);
     problem.shard = messages::uid_from(&message.shard_uid).ok();
     problem.is_error = message.is_error;
+    let users = message.volume_users.into_iter();
+    problem.volume_users = users
+        .filter_map(|user| Some((user.stream.parse().ok()?, user.bytes)))
+        .collect();
     problem
 }

@@ -23,6 +23,7 @@ impl Read<'_> {
             from: Some(messages::position_to(self.from)),
             records_max: u32::try_from(self.limits.records_max).unwrap_or(u32::MAX),
             bytes_max: self.limits.bytes_max as u64,
+            entry_bytes_max: Some(self.limits.entry_bytes_max as u64),
             is_polling: reader == Reader::Polling,
             is_search: reader == Reader::Search,
             is_delegated_poll: reader == Reader::DelegatedPoll,
@@ -46,7 +47,7 @@ impl Read<'_> {
     /// The purge that covers the first record of `batch`. A replica serves such records until its leader or the catalog tells it.
     pub(super) fn missed_purge(&self, batch: &ReadBatch) -> Option<PurgeEnd> {
         let end = self.stream.purge_end(self.shard)?;
-        let first = batch.records().next()?.ok()?;
-        (first.ordinal < end.ordinal && first.arrival <= end.last_arrival).then_some(end)
+        let (ordinal, arrival) = batch.first()?;
+        (ordinal < end.ordinal && arrival <= end.last_arrival).then_some(end)
     }
 }

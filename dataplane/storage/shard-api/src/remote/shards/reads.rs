@@ -41,7 +41,10 @@ impl RemoteShards {
         let shard = &*with_serving_pods(read.stream, read.shard);
         let batch = self.read_at_source(selector, Read { shard, ..read });
         let mut batch = batch.await?;
-        let is_waiting = batch.is_empty() && !batch.is_at_end() && read.limits.records_max > 0;
+        let is_waiting = batch.is_empty()
+            && !batch.is_at_end()
+            && batch.oversized.is_none()
+            && read.limits.records_max > 0;
         if is_waiting && read.shard.replicas.len() > 1 {
             let found = Box::pin(self.past_slow_bucket(read, &batch)).await;
             batch = found.unwrap_or(batch);
@@ -202,7 +205,7 @@ impl RemoteShards {
         };
         for pod in &read.shard.replicas {
             let result = self.read_at(pod, read.shard, request.clone(), Via::FeedFirst);
-            if let Some(mut found) = result.await.ok().filter(|found| !found.is_empty()) {
+            if let Some(mut found) = result.await.ok().filter(|found| found.first().is_some()) {
                 found.may_be_behind = true;
                 if read.mode.reader == Reader::Polling {
                     self.near.charge(read.shard, Some(&found)).await;

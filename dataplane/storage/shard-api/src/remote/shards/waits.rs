@@ -21,10 +21,7 @@ const EVENT: ReadMode = ReadMode {
     freshness: Freshness::Leading,
 };
 /// The pod only tells that its log has advanced.
-pub(super) const NO_CREDIT: ReadLimits = ReadLimits {
-    records_max: 0,
-    bytes_max: 0,
-};
+pub(super) const NO_CREDIT: ReadLimits = ReadLimits::new(0, 0);
 
 /// Readers with equal waits share one.
 #[derive(Clone, PartialEq, Eq, Hash)]

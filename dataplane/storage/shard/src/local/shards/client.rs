@@ -8,19 +8,19 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::{LogStart, ReplicaSize, SizeReports, shards_to_measure};
+use anabranch_domain::size_limit::Spans;
 use anabranch_domain::{HighWatermark, InitialState, LoadPeriod, Resolution, ShardUid, Timestamp};
 use anabranch_shard_api::{
     AppendError, AppendResult, CallAttempt, Freshness, Put, PutPart, ReadBatch, ReadError,
     ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient,
     ShardRef, Unread,
 };
-use anabranch_store::Reserve;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::{IfThrottled, ServedShards, SlotAppend, synced_high_watermark};
 use crate::health::problems::problems_of;
-use crate::local::sizes::sizes_of;
+use crate::local::sizes::{sizes_of, spans_of};
 
 #[tonic::async_trait]
 impl ShardClient for ServedShards {
@@ -171,16 +171,28 @@ impl ShardClient for ServedShards {
             .collect()
     }
 
+    async fn spans(&self, stream: &Arc<Stream>) -> Spans {
+        let states: BTreeMap<_, _> = shards_to_measure(stream)
+            .map(|shard| (shard.uid, InitialState::of(shard)))
+            .collect();
+        let log_of = |uid: ShardUid| Some(self.registry.shard(uid, *states.get(&uid)?));
+        let uids = states.keys().copied().collect();
+        let mut all = Spans::default();
+        for (uid, spans) in spans_of(&self.registry, uids, log_of).await {
+            all.add(uid, spans);
+        }
+        all
+    }
+
     async fn server_problems(&self, _: &Snapshot) -> Vec<ServerProblem> {
         let doubt = self.registry.clock().doubt();
         let clock = doubt.map(|doubt| ServerProblem::warning(doubt.to_string(), doubt.advice()));
-        let disk = match self.registry.store().usage() {
-            Ok(usage) => (usage.reserve == Reserve::Low).then(ServerProblem::of_low_disk),
-            Err(error) => Some(ServerProblem::warning(
+        let disk = self.registry.store().usage().err().map(|error| {
+            ServerProblem::warning(
                 format!("The state of the disk is unknown ({error})."),
                 "Check that the data directory is still mounted and readable.",
-            )),
-        };
+            )
+        });
         let others = problems_of(&self.registry);
         clock.into_iter().chain(disk).chain(others).collect()
     }

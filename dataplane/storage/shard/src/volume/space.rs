@@ -1,0 +1,119 @@
+//! Measures the volume, and tells the shards, the status and the metrics how much room is left.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_domain::StreamName;
+use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::size::bytes_text;
+use anabranch_shard_api::ServerProblem;
+use anabranch_store::{StoreError, Usage};
+use tokio::time::Instant;
+
+use super::shares::{Shares, Trend, bytes_until_low, capacity};
+use crate::{ShardRegistry, StoreMetrics};
+
+/// No volume fills faster, in bytes per millisecond. It says how long the next measurement can wait.
+const FILL_RATE_MAX: u64 = 2 << 20;
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The status warns of a volume that is half full, and will be full within this time.
+const WARNING_TIME: Duration = Duration::from_hours(1);
+const NAMED_STREAMS: usize = 3;
+
+/// The last measurement of a volume.
+#[derive(Clone, Debug)]
+pub(crate) struct Space {
+    usage: Usage,
+    full_in: Option<Duration>,
+    /// The throttled streams first, and otherwise the largest, with their bytes on this volume.
+    users: Vec<(StreamName, u64)>,
+}
+
+/// Measures the volume of one process.
+pub struct SpaceWatch {
+    registry: Arc<ShardRegistry>,
+    metrics: StoreMetrics,
+    shares: Shares,
+    trend: Trend,
+}
+
+impl SpaceWatch {
+    pub fn new(registry: Arc<ShardRegistry>, metrics: StoreMetrics) -> Self {
+        Self {
+            registry,
+            metrics,
+            shares: Shares::default(),
+            trend: Trend::default(),
+        }
+    }
+
+    /// Returns the time until the next measurement is due. It decides on all shards of `catalog`, so that a replica that is yet to
+    /// come to this volume has its answer.
+    pub fn measure(&mut self, catalog: &Snapshot) -> Result<Duration, StoreError> {
+        let store = self.registry.store();
+        let usage = store.usage()?;
+        let size_of = |stream: &Stream| -> u64 {
+            let shards = stream.shards.values();
+            shards.map(|shard| store.log_bytes(shard.uid)).sum()
+        };
+        let streams = || catalog.streams.values();
+        let mut users: Vec<_> = streams().filter(|it| !it.name.is_internal()).collect();
+        let sizes: HashMap<_, _> = users.iter().map(|it| (it.uid, size_of(it))).collect();
+        let throttled = self.shares.throttled(&usage, &sizes);
+
+        let denied = streams().filter(|stream| {
+            // The state of consumers goes on longer, because they must still be able to read what fills the volume.
+            if stream.name.is_internal() {
+                usage.room_bytes == 0 && !usage.has_room_for_state
+            } else {
+                usage.room_bytes == 0 || throttled.contains(&stream.uid)
+            }
+        });
+        let denied = denied.flat_map(|it| it.shards.values()).map(|it| it.uid);
+        self.registry.room().deny_only(denied.collect());
+
+        users.sort_by_key(|it| std::cmp::Reverse((throttled.contains(&it.uid), sizes[&it.uid])));
+        let users = users.iter().map(|it| (it.name.clone(), sizes[&it.uid]));
+        let space = Space {
+            usage,
+            full_in: self.trend.full_in(&usage, Instant::now()),
+            users: users.filter(|it| it.1 > 0).take(NAMED_STREAMS).collect(),
+        };
+        self.metrics.set_outlook(space.full_in, &space.users);
+        *self.registry.shared().space.lock() = Some(space);
+        let pause = Duration::from_millis(bytes_until_low(&usage) / FILL_RATE_MAX);
+        Ok(pause.clamp(PAUSE_MIN, PAUSE_MAX))
+    }
+}
+
+impl Space {
+    /// On a shard pod it is a warning, because other replicas may have room. A shard that rejects puts has an error of its own.
+    pub(crate) fn problem(&self, has_peers: bool) -> Option<ServerProblem> {
+        let room = self.usage.room_bytes;
+        let capacity = capacity(&self.usage);
+        let is_filling = room < capacity / 2 && self.full_in.is_some_and(|it| it < WARNING_TIME);
+        if bytes_until_low(&self.usage) > 0 && !is_filling {
+            return None;
+        }
+
+        let left = format!(
+            "The volume has {} of {} free for records",
+            bytes_text(room),
+            bytes_text(capacity)
+        );
+        let text = match self.full_in.map(|it| it.as_secs().div_ceil(60)) {
+            _ if room == 0 => {
+                "The volume is full: only its reserve is free, so it takes no records.".to_owned()
+            }
+            Some(0..=1) => format!("{left}, and will be full within a minute."),
+            Some(minutes @ 2..=180) => format!("{left}, and will be full in {minutes} minutes."),
+            Some(minutes) => format!("{left}, and will be full in {} hours.", minutes / 60),
+            None => format!("{left}, and is not growing."),
+        };
+        let mut problem = ServerProblem::of_low_volume(text, self.users.clone());
+        problem.is_error = room == 0 && !has_peers;
+        Some(problem)
+    }
+}

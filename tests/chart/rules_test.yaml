@@ -179,7 +179,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: a, pod: shared-shards-1}
             exp_annotations:
-              summary: The disk of shared-shards-1 is almost full, so its shards reject puts
+              summary: The disk of shared-shards-1 is full, and takes no records
+              description: '"anabranch streams purge STREAM --before 1h" frees space.'
               runbook: docs/runbooks/storage-low.md
       - eval_time: 5m
         alertname: AnabranchPutsFailing
@@ -308,13 +309,33 @@ tests:
       - {series: 'anabranch_store_free_bytes{namespace="a", pod="new"}', values: '99e9-5e8x60'}
       - {series: 'anabranch_store_disk_bytes{namespace="a", pod="new"}', values: '1e9+5e8x60'}
     alert_rule_test:
-      - {eval_time: 5m, alertname: AnabranchDiskFilling, exp_alerts: []}
+      - {eval_time: 0m, alertname: AnabranchDiskFilling, exp_alerts: []}
       - eval_time: 30m
         alertname: AnabranchDiskFilling
         exp_alerts:
           - exp_labels: {severity: warning, namespace: a, pod: filling}
             exp_annotations:
-              summary: The disk of filling will reject puts within four hours
+              summary: The disk of filling is running out of space
+              description: '"anabranch streams purge STREAM --before 1h" frees space.'
+              runbook: docs/runbooks/disk-filling.md
+
+  - name: a disk in its last fifth
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_store_room_bytes{namespace="a", pod="low"}', values: '1073741824x5'}
+      - {series: 'anabranch_store_disk_bytes{namespace="a", pod="low"}', values: '9e9x5'}
+      - {series: 'anabranch_store_full_in_seconds{namespace="a", pod="low"}', values: '600x5'}
+      - {series: 'anabranch_store_stream_bytes{namespace="a", pod="low", stream="debug"}', values: '8589934592x5'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: AnabranchDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pod: low}
+            exp_annotations:
+              summary: The disk of low is running out of space
+              description: >-
+                1GiB are free for records. It is full in 10m 0s. debug uses 8GiB.
+                "anabranch streams purge STREAM --before 1h" frees space.
               runbook: docs/runbooks/disk-filling.md
 
   - name: a certificate of 90 days with 10 left, one of a day with half left, and one of ten years with one left

@@ -1589,7 +1589,13 @@ spec:
           for: 1m
           labels: {severity: critical}
           annotations:
-            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards reject puts'
+            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is full, and takes no records'
+            description: >-
+              {{ $of := printf "{namespace=%q,pod=%q,instance=%q}" $labels.namespace $labels.pod $labels.instance -}}
+              {{ range query (print "anabranch_store_room_bytes" $of) }}{{ humanize1024 .Value }}B are free for records. {{ end -}}
+              {{ range query (print "anabranch_store_full_in_seconds" $of " < Inf") }}It is full in {{ humanizeDuration .Value }}. {{ end -}}
+              {{ range query (print "sort_desc(anabranch_store_stream_bytes" $of ")") }}{{ .Labels.stream }} uses {{ humanize1024 .Value }}B. {{ end -}}
+              "anabranch streams purge STREAM --before 1h" frees space.
             runbook: docs/runbooks/storage-low.md
         - alert: AnabranchDiskCorruption
           expr: max by (cluster, namespace, pod, instance) (anabranch_store_damaged_entries) > 0
@@ -1687,6 +1693,7 @@ spec:
             runbook: docs/runbooks/worker-down.md
             console: '/console/pipes'
         # A disk grows steadily until the retention period is over, so the trend counts only in its last 30 %. The clamp is the reserve.
+        # In the last fifth, the stream that fills it is about to be throttled.
         - alert: AnabranchDiskFilling
           expr: |
             max by (cluster, namespace, pod, instance) (
@@ -1694,10 +1701,17 @@ spec:
                 < bool clamp(0.05 * (anabranch_store_free_bytes + anabranch_store_disk_bytes), 2 ^ 28, 2 ^ 30))
               * (anabranch_store_free_bytes / (anabranch_store_free_bytes + anabranch_store_disk_bytes) < bool 0.3)
             ) > 0
-          for: 10m
+            or max by (cluster, namespace, pod, instance) (anabranch_store_room_bytes < bool anabranch_store_disk_bytes / 4) > 0
+          for: 1m
           labels: {severity: warning}
           annotations:
-            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} will reject puts within four hours'
+            summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is running out of space'
+            description: >-
+              {{ $of := printf "{namespace=%q,pod=%q,instance=%q}" $labels.namespace $labels.pod $labels.instance -}}
+              {{ range query (print "anabranch_store_room_bytes" $of) }}{{ humanize1024 .Value }}B are free for records. {{ end -}}
+              {{ range query (print "anabranch_store_full_in_seconds" $of " < Inf") }}It is full in {{ humanizeDuration .Value }}. {{ end -}}
+              {{ range query (print "sort_desc(anabranch_store_stream_bytes" $of ")") }}{{ .Labels.stream }} uses {{ humanize1024 .Value }}B. {{ end -}}
+              "anabranch streams purge STREAM --before 1h" frees space.
             runbook: docs/runbooks/disk-filling.md
         # Longer than the longest backupInterval of the chart. The time is 0 until there is a point. One in the future proves nothing.
         - alert: AnabranchBackupBehind

@@ -255,10 +255,10 @@ def process_of(pod: str) -> int | None:
     return process_with(f"--pod-name={pod}")
 
 
-def process_with(argument: str) -> int | None:
+def process_with(argument: str, file: str = "cmdline") -> int | None:
     for process in Path("/proc").glob("[0-9]*"):
         try:
-            if argument.encode() in (process / "cmdline").read_bytes().split(b"\0"):
+            if argument.encode() in (process / file).read_bytes().split(b"\0"):
                 return int(process.name)
         except OSError:
             continue
@@ -316,7 +316,8 @@ class Load:
     attempts: int | None = None
     acknowledged: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     failures: list[Exception] = field(default_factory=list)
-    slowest_seconds: float = 0
+    # Of each put, in the order of their ends.
+    seconds: list[float] = field(default_factory=list)
     # Between the puts of a producer. It leaves CPU time to the stories beside this one.
     pause_seconds: float = 0.05
 
@@ -333,6 +334,10 @@ class Load:
         for thread in self._threads:
             thread.join()
 
+    @property
+    def slowest_seconds(self) -> float:
+        return max(self.seconds, default=0)
+
     def _produce(self, number: int) -> None:
         kinesis = self.installation.kinesis(attempts=self.attempts)
         key = f"producer-{number}"
@@ -346,7 +351,7 @@ class Load:
                 self.failures.append(error)
                 continue
             finally:
-                self.slowest_seconds = max(self.slowest_seconds, time.monotonic() - began)
+                self.seconds.append(time.monotonic() - began)
             self.acknowledged.setdefault(key, []).append((int(answer["SequenceNumber"]), data))
             count += 1
             time.sleep(self.pause_seconds)

@@ -50,7 +50,7 @@ def put_batches(load: Load, stop: threading.Event) -> None:
         count += len(records)
         began = time.monotonic()
         answer = kinesis.put_records(StreamName=load.stream, Records=records)
-        load.slowest_seconds = max(load.slowest_seconds, time.monotonic() - began)
+        load.seconds.append(time.monotonic() - began)
         assert answer["FailedRecordCount"] == 0, [it for it in answer["Records"] if "ErrorCode" in it][:3]
         for record, result in zip(records, answer["Records"], strict=True):
             load.acknowledged.setdefault(record["PartitionKey"], []).append((int(result["SequenceNumber"]), record["Data"]))

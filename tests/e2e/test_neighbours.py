@@ -2,23 +2,27 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import secrets
+import statistics
 import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
 from cluster.disks import Disk
-from e2e.installation import Installation, Load, install, process_of
+from e2e.installation import Installation, Load, install, process_with
 from e2e.test_deleted_claims import status, until_checkpointed, until_healthy
 from harness.cluster import Cluster
 from harness.server import binary
-from harness.stalled import StalledHttp2, subscriptions
+from harness.stalled import StalledHttp2, signed, subscriptions
 from upgrade.consumer import Consumer
 
 pytestmark = [pytest.mark.nightly, pytest.mark.every_night, pytest.mark.exclusive, pytest.mark.timeout(1200)]
@@ -54,12 +58,17 @@ def anabranch(site: Installation, *arguments: str) -> None:
 @contextmanager
 def writing(site: Installation) -> Iterator[list[str | None]]:
     """Puts records of 1 MB without an end. The list has the error message of each, or None."""
-    kinesis, data, outcomes, stop = site.kinesis(attempts=1), os.urandom(1_000_000), [], threading.Event()
+    (url, *key), outcomes, stop = site.access(), [], threading.Event()
+    # Encoded only once, because an SDK would hold up the other producers of this process.
+    record = {"PartitionKey": "KEY-", "Data": base64.b64encode(os.urandom(1_000_000)).decode()}
+    parts = json.dumps({"StreamName": GREEDY, "Records": [record] * 4}).encode().split(b"KEY-")
 
     def write() -> None:
-        while not stop.wait(0.2):
-            records = [{"PartitionKey": secrets.token_hex(4), "Data": data} for _ in range(4)]
-            outcomes.extend(it.get("ErrorMessage") for it in kinesis.put_records(StreamName=GREEDY, Records=records)["Records"])
+        with closing(HTTPConnection(urlsplit(url).netloc, timeout=60)) as connection:
+            while not stop.wait(0.2):
+                body = parts[0] + b"".join(secrets.token_hex(4).encode() + part for part in parts[1:])
+                connection.request("POST", "/", body, signed(url, tuple(key), "PutRecords", body))
+                outcomes.extend(it.get("ErrorMessage") for it in json.load(connection.getresponse())["Records"])
 
     thread = threading.Thread(target=write)
     thread.start()
@@ -86,12 +95,20 @@ def hang(site: Installation, stack: ExitStack) -> None:
         stack.enter_context(closing(StalledHttp2(url, "SubscribeToShard", subscriptions(consumer, shards), tuple(key))))
 
 
+def print_latency(load: Load, when: str) -> None:
+    """Of the puts since the last call."""
+    percentiles = statistics.quantiles(load.seconds, n=100)
+    print(f"puts {when}: median {1000 * percentiles[49]:.1f} ms, 99th percentile {1000 * percentiles[98]:.1f} ms")
+    load.seconds.clear()
+
+
 def check_pods(site: Installation) -> None:
     for pod in site.get("pods")["items"]:
         name, component = pod["metadata"]["name"], pod["metadata"]["labels"].get("app.kubernetes.io/component")
         assert not any(it["restartCount"] for it in pod["status"].get("containerStatuses", [])), name
         if component in LIMITS_MIB:
-            lines = Path(f"/proc/{process_of(name)}/status").read_text().splitlines()
+            process = process_with(f"HOSTNAME={name}", "environ")
+            lines = Path(f"/proc/{process}/status").read_text().splitlines()
             peak_mib = next(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) // 1024
             print(f"{name}: {peak_mib} MiB")
             assert peak_mib < LIMITS_MIB[component], name
@@ -105,12 +122,14 @@ def test_a_greedy_stream_and_hanging_applications_harm_no_other_stream(site: Ins
     with Consumer(site, QUIET, tmp_path, retrieval="subscribe") as consumer, ExitStack() as hanging:
         with Load(site, QUIET) as load:
             until_checkpointed(site, load, consumer)
+            print_latency(load, "alone")
             hang(site, hanging)
             with writing(site) as outcomes:
                 site.until("the stream is throttled", lambda: len(outcomes) > 100 and all(outcomes[-100:]), 400)
                 assert "too little free disk space" in outcomes[-1]
                 assert f"streams purge {GREEDY} --before" in " ".join(status(site, QUIET).split())
                 until_checkpointed(site, load, consumer)
+                print_latency(load, "beside the greedy stream")
 
                 anabranch(site, "streams", "update", GREEDY, "--max-size=100MiB", "--when-full=drop-oldest")
                 site.until("the oldest records are dropped", lambda: not any(outcomes[-100:]), 120)
@@ -118,7 +137,6 @@ def test_a_greedy_stream_and_hanging_applications_harm_no_other_stream(site: Ins
             anabranch(site, "streams", "purge", GREEDY, "--yes")
             assert not site.records(GREEDY)
         until_checkpointed(site, load, consumer)
-    print(f"slowest put: {load.slowest_seconds:.2f} s")
     load.check()
     until_healthy(site)
     check_pods(site)

@@ -35,7 +35,7 @@ class StalledHttp2:
 
     def __init__(self, url: str, action: str, calls: list[dict], key: tuple[str, str] = ANY_KEY) -> None:
         address = urlsplit(url)
-        self.socket = socket.create_connection((address.hostname, address.port))
+        self.socket = socket.create_connection((address.hostname, address.port or 80))
         self.connection = H2Connection(H2Configuration(client_side=True))
         self.connection.initiate_connection()
         self.connection.increment_flow_control_window(1 << 30)
@@ -69,7 +69,7 @@ def stalled_http1(url: str, action: str, call: dict) -> socket.socket:
     headers = signed(url, ANY_KEY, action, body) | {"host": address.netloc, "content-length": str(len(body))}
     connection = socket.socket()
     connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-    connection.connect((address.hostname, address.port))
+    connection.connect((address.hostname, address.port or 80))
     head = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
     connection.sendall(f"POST / HTTP/1.1\r\n{head}\r\n".encode() + body)
     return connection

@@ -29,8 +29,6 @@ use crate::services::Services;
 use crate::status::report::PipeReport;
 use crate::worker::assignment::parse_start;
 
-/// No record of a younger shard has expired, in seconds.
-const YOUNG_SECS: u64 = 3600;
 /// The most subscriptions at the same time. Each can receive 1 MiB.
 const SUBSCRIPTIONS_MAX: usize = 8;
 const BACKOFF: Duration = Duration::from_secs(5);
@@ -185,9 +183,6 @@ impl Expiry {
         let Some(next) = next else {
             return Ok(());
         };
-        if is_young(self.starting, run.services.now()) {
-            return Ok(());
-        }
 
         let end = self.expired_until(run, next).await?;
         if end > next {
@@ -245,10 +240,6 @@ pub(crate) fn note_gap(
 fn starting_number(shard: &Shard) -> Option<SequenceNumber> {
     let range = &shard.sequence_number_range;
     range.starting_sequence_number.parse().ok()
-}
-
-fn is_young(starting: SequenceNumber, now_millis: i64) -> bool {
-    u64::try_from(now_millis / 1000).unwrap_or(0) < starting.shard_created_secs() + YOUNG_SECS
 }
 
 /// Whether `position` is before all records of the shard.

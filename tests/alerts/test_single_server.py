@@ -13,6 +13,7 @@ from pipes.stand_ins import StandIn, put
 import pytest
 
 from alerts.monitor import Monitor
+from api.python.test_overload import metric
 from durability.test_disk_full import small_disk  # noqa: F401 - a fixture
 from harness import kinesis as k
 from harness.bucket_proxy import BucketProxy, Fault
@@ -222,21 +223,20 @@ def test_the_clock_jumps(start, clock):
 
 
 def test_the_disk_fills(small_disk, start):  # noqa: F811
-    # The last 30 % must be larger than the reserve by more than the server allocates at once.
     subprocess.run(["mount", "-o", "remount,size=1g", small_disk], check=True)
     server = start([ORDERS], "--reserve-bytes=128MiB", data_dir=small_disk / "data")
 
     def fill() -> None:
         record = {"PartitionKey": "k", "Data": os.urandom(MIB // 2)}
         with closing(Connection(server)) as connection:
-            while shutil.disk_usage(small_disk).free > 290 * MIB:
+            while metric(server, "anabranch_store_room_bytes") > 140 * MIB:
                 assert not connection.call("PutRecords", {"StreamName": STREAM, "Records": [record] * 8})["FailedRecordCount"]
 
     with Producer(k.client(server), STREAM, 2):
         with monitor(server).raises("AnabranchDiskFilling"):
             fill()
         with monitor(server).raises("AnabranchStorageLow", "AnabranchPutsFailing"):
-            (small_disk / "other").write_bytes(bytes(shutil.disk_usage(small_disk).free - 64 * MIB))
+            (small_disk / "other").write_bytes(bytes(shutil.disk_usage(small_disk).free - 16 * MIB))
 
 
 def test_the_disk_changes_a_record(start):

@@ -86,6 +86,8 @@ def test_the_stream_that_fills_the_disk_is_throttled_and_named_and_the_others_go
     assert refusal.startswith("ProvisionedThroughputExceededException: There is too little free disk space"), refusal
     assert writes_go(server, new_stream(server, 1))
     verify(server, kept, journal)
+    server.restart()
+    assert not writes_go(server, filler), "a restart gives it no new share"
 
     status = " ".join(run(server, "status", kept).stdout.split())
     assert "free for records" in status and f"streams purge {filler} --before" in status, status
@@ -97,6 +99,12 @@ def test_the_stream_that_fills_the_disk_is_throttled_and_named_and_the_others_go
 def test_a_server_without_a_free_byte_starts_and_can_be_emptied(server, small_disk, new_stream, journal):
     kept, purged, deleted = (new_stream(server, 1) for _ in range(3))
     Load(server, kept, journal, producers=2).start().wait_acked(100).stop()
+    k.client(server, "dynamodb").create_table(
+        TableName="leases",
+        KeySchema=[{"AttributeName": "leaseKey", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "leaseKey", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
     connection = Connection(server)
     for stream in [purged] * 30 + [deleted] * 30:
         connection.call("PutRecords", {"StreamName": stream, "Records": [{"PartitionKey": "a", "Data": bytes(500_000)}] * 8})
@@ -106,6 +114,7 @@ def test_a_server_without_a_free_byte_starts_and_can_be_emptied(server, small_di
         fill_to_the_last_byte(small_disk / "other")
         server.start()
         verify(server, kept, journal)
+        k.client(server, "dynamodb").put_item(TableName="leases", Item={"leaseKey": {"S": command[0]}})
         before = free_mib(small_disk) + ballast_mib(server)
         run(server, "streams", *command, "--yes")
         k.eventually(lambda: free_mib(small_disk) + ballast_mib(server) > before + 50, what="the space is free")  # noqa: B023

@@ -85,7 +85,17 @@ impl DiskReserve {
 
     /// Whether the state of consumers may still be written, as of the last measurement.
     pub(crate) fn has_room_for_state(&self) -> bool {
-        self.free_bytes() >= self.trim_bytes()
+        // The open segment has its space already. Its last quarter is for the frames of trims.
+        let unwritten = self.unwritten_bytes.load(Ordering::Relaxed);
+        let fits_in_segment = unwritten > self.next_segment_bytes.load(Ordering::Relaxed) / 4;
+        let needed = self.trim_bytes() / if fits_in_segment { 8 } else { 1 };
+        self.free_bytes() >= needed
+    }
+
+    /// Whether a new segment leaves the space that trims need, as of the last measurement.
+    pub(crate) fn has_room_for_segment(&self) -> bool {
+        let needed = self.trim_bytes() + self.next_segment_bytes.load(Ordering::Relaxed);
+        self.free_bytes() >= needed.min(self.reserve_bytes())
     }
 
     /// Notes where `log` ends, for [`Self::room_bytes`].

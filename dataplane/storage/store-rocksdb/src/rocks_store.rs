@@ -352,8 +352,8 @@ impl Store for RocksStore {
 
     fn erase(&self, is_cancelled: &dyn Fn() -> bool) -> Result<(), StoreError> {
         let mut erased = self.erased.lock();
-        // The next segment must not take the space that trims need.
-        if self.reserve.measure()? == Reserve::Low {
+        self.reserve.measure()?;
+        if !self.reserve.has_room_for_segment() {
             return Err(self.reserve.storage_low_error());
         }
         let sizes = self.ask(Request::EndSegment)?;

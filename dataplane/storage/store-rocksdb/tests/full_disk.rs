@@ -394,3 +394,11 @@ fn the_room_falls_with_each_entry_and_counts_the_segments_of_trimmed_ones() {
     trim(&store, end);
     assert!(room() > empty - 3 * MIB, "{empty} {}", room());
 }
+
+#[test]
+fn an_erasure_may_use_the_reserve() {
+    let Some(disk) = Mount::small() else { return };
+    let store = RocksStore::open(&disk.path, &options(24 * MIB)).expect("a new store");
+    append_until_refused(&store, 0);
+    store.erase(&|| false).expect("the next segment fits");
+}

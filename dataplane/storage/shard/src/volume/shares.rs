@@ -1,13 +1,21 @@
-//! Divides the last fifth of a volume among its streams. Pure.
+//! Divides the last fifth of a volume among its streams.
 //!
 //! Once the volume is low, a stream may grow by as much as is still left. So a stream that writes without end stops at half of that
 //! fifth, and leaves the other half to the others. What a stream held before does not count: a large one need not be the cause.
+//!
+//! The sizes at that moment are stored, because each restart would otherwise give that stream half of the rest.
+//!
+//! ```text
+//! key     CatalogKey::Installation("low-volume")
+//! value   for each stream: uid (16) ‖ bytes (8)
+//! ```
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
 use anabranch_domain::StreamUid;
-use anabranch_store::Usage;
+use anabranch_store::keys::CatalogKey;
+use anabranch_store::{Family, Store, Usage, WriteSet};
 use tokio::time::Instant;
 
 /// The growth of this time predicts when the volume is full. It has several rounds of retention.
@@ -30,6 +38,32 @@ pub(super) const fn bytes_until_low(usage: &Usage) -> u64 {
 pub(super) struct Shares(Option<HashMap<StreamUid, u64>>);
 
 impl Shares {
+    /// Unreadable shares begin anew. Blocks.
+    pub(super) fn load(store: &dyn Store) -> Self {
+        let value = store.get(Family::Catalog, &key()).ok().flatten();
+        Self(value.and_then(|value| value.chunks(24).map(decode_size).collect()))
+    }
+
+    /// Does not wait. After a failure, the shares hold until the process ends.
+    pub(super) fn save(&self, store: &dyn Store) {
+        let mut set = WriteSet::new();
+        if let Some(sizes) = &self.0 {
+            let mut value = Vec::new();
+            for (stream, bytes) in sizes.iter().filter(|it| *it.1 > 0) {
+                value.extend(stream.to_bits().to_be_bytes());
+                value.extend(bytes.to_be_bytes());
+            }
+            set.put_critical(Family::Catalog, key(), value);
+        } else {
+            set.delete(Family::Catalog, key());
+        }
+        store.submit(set, Box::new(drop));
+    }
+
+    pub(super) const fn are_in_force(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// The streams that have used up their share. `sizes` must be current if the volume is low.
     pub(super) fn throttled(
         &mut self,
@@ -46,6 +80,16 @@ impl Shares {
         };
         sizes.iter().filter(is_over).map(|(it, _)| *it).collect()
     }
+}
+
+fn key() -> Vec<u8> {
+    CatalogKey::Installation("low-volume".to_owned()).encode()
+}
+
+fn decode_size(encoded: &[u8]) -> Option<(StreamUid, u64)> {
+    let (stream, bytes) = encoded.split_first_chunk()?;
+    let stream = StreamUid::from_bits(u128::from_be_bytes(*stream));
+    Some((stream, u64::from_be_bytes(bytes.try_into().ok()?)))
 }
 
 /// The recent sizes of the store, oldest first.

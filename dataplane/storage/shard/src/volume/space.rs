@@ -42,9 +42,9 @@ pub struct SpaceWatch {
 impl SpaceWatch {
     pub fn new(registry: Arc<ShardRegistry>, metrics: StoreMetrics) -> Self {
         Self {
+            shares: Shares::load(&**registry.store()),
             registry,
             metrics,
-            shares: Shares::default(),
             trend: Trend::default(),
         }
     }
@@ -61,7 +61,11 @@ impl SpaceWatch {
         let streams = || catalog.streams.values();
         let mut users: Vec<_> = streams().filter(|it| !it.name.is_internal()).collect();
         let sizes: HashMap<_, _> = users.iter().map(|it| (it.uid, size_of(it))).collect();
+        let was_low = self.shares.are_in_force();
         let throttled = self.shares.throttled(&usage, &sizes);
+        if self.shares.are_in_force() != was_low {
+            self.shares.save(&**store);
+        }
 
         let denied = streams().filter(|stream| {
             // The state of consumers goes on longer, because they must still be able to read what fills the volume.

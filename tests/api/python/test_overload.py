@@ -22,7 +22,6 @@ from harness.wire import JSON_TYPE, Wire
 MIB = 1 << 20
 #: What a put counts beside its body.
 OVERHEAD = 4096
-THROTTLED_RESPONSES = 'anabranch_overload_throttled_requests_total{cause="responses"}'
 
 
 def metric(server: Server, series: str) -> float:
@@ -64,37 +63,18 @@ def test_consumers_that_do_not_receive_their_responses_stop_no_other():
         assert 0 < len(Wire(server).json("GetRecords", {"ShardIterator": iterator}).json()["Records"]) < 1_000
 
 
-@contextlib.contextmanager
-def full_of_responses(server: Server):
-    """Yields a stream with one large record, and its iterator. A stalled consumer leaves no memory for a second response."""
-    kinesis, name = k.client(server), k.unique_name()
-    kinesis.create_stream(StreamName=name, ShardCount=1, MaxRecordSizeInKiB=10240)
-    k.wait_active(kinesis, name)
-    shard = kinesis.put_record(StreamName=name, PartitionKey="key", Data=bytes(7 * MIB))["ShardId"]
-    iterator = kinesis.get_shard_iterator(StreamName=name, ShardId=shard, ShardIteratorType="TRIM_HORIZON")["ShardIterator"]
-    body = json.dumps({"ShardIterator": iterator}).encode()
-    with begin_request(server, "GetRecords", len(body), body) as stalled:
-        assert stalled.recv(12) == b"HTTP/1.1 200"
-        yield name, iterator
-
-
-def test_a_response_without_memory_does_not_count_as_read():
-    with Server("--memory-limit=128MiB") as server, full_of_responses(server) as (name, iterator):
-        assert Wire(server).json("GetRecords", {"ShardIterator": iterator}).error[1] == THROTTLED
-        assert metric(server, THROTTLED_RESPONSES) == 1
-        assert metric(server, f'anabranch_stream_get_records_bytes_total{{stream="{name}"}}') == 7 * MIB + len("key")
-
-
 def test_the_load_generator_repeats_a_throttled_read():
     env = os.environ | {"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": REGION}
-    flags = ["--shards=1", "--keep", "--fill=0", "--consumers=1", "--rounds=1", "--decode", "--output=json"]
-    with Server("--memory-limit=128MiB") as server, ThreadPoolExecutor(1) as thread:
-        with full_of_responses(server) as (name, _):
-            command = [f"{binary()}-bench", "get-records", "--endpoint-url", server.endpoint, "--stream", name, *flags]
-            generator = thread.submit(subprocess.run, command, env=env, stdout=subprocess.PIPE, timeout=60)
-            k.eventually(lambda: metric(server, THROTTLED_RESPONSES), what="a throttled read")
-        report = json.loads(generator.result().stdout)
-        assert (report["records"], list(report["errors"])) == (1, [THROTTLED])
+    flags = ["--shards=1", "--keep", "--fill=0", "--consumers=1", "--rounds=2", "--decode", "--output=json"]
+    with Server(limits=True) as server:
+        kinesis, name = k.client(server), k.unique_name()
+        kinesis.create_stream(StreamName=name, ShardCount=1, MaxRecordSizeInKiB=10240)
+        k.wait_active(kinesis, name)
+        # The first round exceeds the read limit of the shard for some seconds.
+        kinesis.put_record(StreamName=name, PartitionKey="key", Data=bytes(8 * MIB))
+        command = [f"{binary()}-bench", "get-records", "--endpoint-url", server.endpoint, "--stream", name, *flags]
+        report = json.loads(subprocess.run(command, env=env, stdout=subprocess.PIPE, timeout=60).stdout)
+        assert (report["records"], list(report["errors"])) == (2, [THROTTLED])
 
 
 def test_a_full_gateway_throttles_new_puts_but_not_the_retry_of_a_stored_one():

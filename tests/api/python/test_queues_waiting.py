@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import httpx
 import pytest
-from botocore.exceptions import ClientError
 
 from api.python.queue_client import Queue, data
 from harness import kinesis as k
@@ -74,26 +73,15 @@ def test_waiting_receives_hold_no_memory_for_bodies_outlast_request_timeouts_and
         assert [json.load(it.getresponse()) for it in waiting] == [{"QueueRecords": []}] * 300
 
 
-def test_a_response_without_memory_is_throttled_and_its_record_given_back():
+def test_a_receive_gets_the_memory_of_a_response_that_nobody_takes():
     with Server("--memory-limit=128MiB") as server:
         queue = create(server, MaxRecordSizeInKiB=10240)
         for _ in range(2):
             queue.kinesis.put_record(StreamName="orders", PartitionKey="key", Data=bytes(7 << 20))
         with contextlib.closing(begin_receive(server, queue)) as stalled:
             assert stalled.sock.recv(12) == b"HTTP/1.1 200"
-            with k.refused("ThrottlingException"):
-                queue.receive(WaitTimeSeconds=20)
-        assert 'cause="responses"} 1' in server.metrics()
-
-        def receive() -> list[dict]:
-            """The memory is free when the server has noticed the closed connection."""
-            try:
-                return queue.receive()
-            except ClientError as error:
-                assert error.response["Error"]["Code"] == "ThrottlingException"
-                return []
-
-        assert [it["ReceiveCount"] for it in k.eventually(receive, seconds=30, what="the second record")] == [1]
+            assert [it["ReceiveCount"] for it in queue.receive(WaitTimeSeconds=20)] == [1]
+        assert "whose clients take nothing" in server.log()
 
 
 def test_each_record_is_acknowledged_once_while_shards_split_and_merge(tmp_path):

@@ -90,6 +90,19 @@ impl ResponseBudget {
         ResponseMemory(Some(self.unsent.reserve(holder, bytes, make_room).await))
     }
 
+    /// Like [`Self::admit`], for records that were read without a reservation. They may wait only if the memory for reads has room.
+    pub(crate) async fn admit_unreserved(
+        &self,
+        holder: Holder,
+        bytes: usize,
+    ) -> Option<ResponseMemory> {
+        if let Some(room) = self.try_reserve(holder, bytes) {
+            return Some(room);
+        }
+        let _waiting = self.reading.try_reserve(holder, bytes).ok()?;
+        self.admit(holder, bytes).await
+    }
+
     /// `None` if the call must be throttled.
     pub(crate) async fn admit(&self, holder: Holder, bytes: usize) -> Option<ResponseMemory> {
         match self.try_reserve(holder, bytes) {

@@ -100,7 +100,7 @@ async fn respond(
         queue_records: records.collect::<Result<_, _>>()?,
     };
     let bytes = output.encoded_bytes(codec);
-    let Some(room) = services.responses.admit(holder, bytes).await else {
+    let Some(room) = services.responses.admit_unreserved(holder, bytes).await else {
         return Err(services.overloaded(ErrorKind::ThrottlingException, "responses"));
     };
     let body = room.hold(encode_sized(codec, &output, bytes));

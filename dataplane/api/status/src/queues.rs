@@ -226,7 +226,7 @@ fn problems(name: &str, observed: &Observed, retention: Duration) -> Vec<Problem
         let records = count(figures.expired, "record");
         let text = format!("{records} of queue {name} expired without an acknowledgement.");
         let advice = "This is the total since the queue began, and it has grown in the last hour. Add workers, or increase the \
-            retention of the stream.";
+            retention of the stream, and its maxSize if it has one.";
         problems.push(problem(Level::Warning, text, advice));
     }
     problems

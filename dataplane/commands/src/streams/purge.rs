@@ -37,7 +37,7 @@ pub(super) async fn run(args: &PurgeArgs) -> Result<(), Failure> {
         let Position::Time(time) = server_time::resolve(&kinesis, before).await? else {
             return Err(Failure::usage("--before needs a time, such as 2h"));
         };
-        input["Before"] = json!(time.as_millis());
+        input["Before"] = json!(time.as_millis().max(0));
         records = format!("the records of {name} from before {}", rfc3339(time));
         done = format!("{done} before {}", rfc3339(time));
     }

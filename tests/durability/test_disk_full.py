@@ -86,8 +86,6 @@ def test_the_stream_that_fills_the_disk_is_throttled_and_named_and_the_others_go
     assert refusal.startswith("ProvisionedThroughputExceededException: There is too little free disk space"), refusal
     assert writes_go(server, new_stream(server, 1))
     verify(server, kept, journal)
-    server.restart()
-    assert not writes_go(server, filler), "a restart gives it no new share"
 
     status = " ".join(run(server, "status", kept).stdout.split())
     assert "free for records" in status and f"streams purge {filler} --before" in status, status
@@ -151,7 +149,7 @@ def test_an_idle_server_deletes_its_free_segments_when_other_files_fill_the_disk
     kinesis.delete_stream(StreamName=deleted)
     k.wait_gone(kinesis, deleted)
     (small_disk / "ballast").write_bytes(bytes(int(free_mib(small_disk) - 10) * 2**20))
-    k.eventually(lambda: free_mib(small_disk) > 50, seconds=30, what="free segments are deleted")
+    k.eventually(lambda: free_mib(small_disk) + ballast_mib(server) >= 160, seconds=30, what="the reserve is free again")
 
 
 def new_stream_when_there_is_space(server: Server) -> str:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from pipes.stand_ins import manifests, put
+from pipes.test_catalog import apply
 from pipes.test_formats import SHARD, listed, stored
+from pipes.test_handled_letters import output, run
 
 import pytest
 
-from api.python.test_manage_commands import run
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 from harness.kinesis import eventually
@@ -18,12 +19,12 @@ from harness.server import Server
 def test_records_that_a_full_stream_drops_from_a_new_and_closed_shard_count():
     with Server() as server:
         kinesis = k.client(server)
-        run(server, "streams", "create", "copy")
-        run(server, "streams", "create", "debug", "--max-size=1MiB", "--when-full=drop-oldest")
-        run(server, "apply", "-f", "-", text=manifests({"debug": {"to": {"stream": {"name": "copy"}}}}))
+        output(server, "streams", "create", "copy")
+        output(server, "streams", "create", "debug", "--max-size=1MiB", "--when-full=drop-oldest")
+        apply(server, manifests({"debug": {"to": {"stream": {"name": "copy"}}}}))
         put(kinesis, "debug", "delivered")
-        run(server, "pipe", "wait", "debug")
-        run(server, "pipe", "pause", "debug")
+        output(server, "pipe", "wait", "debug")
+        output(server, "pipe", "pause", "debug")
         eventually(lambda: listed(server, "debug")["Phase"] == "Paused", what="the pause")
         put(kinesis, "debug", *["x" * 100_000] * 5)
         kinesis.split_shard(StreamName="debug", ShardToSplit=SHARD, NewStartingHashKey=str(2**127))
@@ -31,8 +32,9 @@ def test_records_that_a_full_stream_drops_from_a_new_and_closed_shard_count():
         put(kinesis, "debug", *["y" * 100_000] * 10)
         eventually(lambda: not k.read_stream(kinesis, "debug")[SHARD], what="the drop")
 
-        run(server, "pipe", "resume", "debug")
-        assert "5 records" in run(server, "pipe", "wait", "debug", code=3).stderr
+        output(server, "pipe", "resume", "debug")
+        waited = run(server, "pipe", "wait", "debug")
+        assert waited.returncode == 3 and "5 records" in waited.stdout + waited.stderr
 
 
 @needs_faketime

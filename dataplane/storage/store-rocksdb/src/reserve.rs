@@ -85,9 +85,9 @@ impl DiskReserve {
 
     /// Whether the state of consumers may still be written, as of the last measurement.
     pub(crate) fn has_room_for_state(&self) -> bool {
-        // The open segment has its space already. Its last quarter is for the frames of trims.
+        // The open segment has its space already. Its last sixteenth is for the frames of trims.
         let unwritten = self.unwritten_bytes.load(Ordering::Relaxed);
-        let fits_in_segment = unwritten > self.next_segment_bytes.load(Ordering::Relaxed) / 4;
+        let fits_in_segment = unwritten > self.next_segment_bytes.load(Ordering::Relaxed) / 16;
         let needed = self.trim_bytes() / if fits_in_segment { 8 } else { 1 };
         self.free_bytes() >= needed
     }

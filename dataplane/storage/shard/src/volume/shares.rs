@@ -115,7 +115,7 @@ impl Trend {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_store::Reserve;
+    use anabranch_store::{MemoryStore, Reserve};
 
     use super::*;
 
@@ -158,6 +158,20 @@ mod tests {
         let sizes = sizes_after(&[(0, 1), (0, 100), (0, 100), (0, 100), (0, 100)]);
         assert_eq!(sizes[0], 1_000);
         assert!(sizes.iter().sum::<u64>() < 98_000, "{sizes:?}");
+    }
+
+    #[test]
+    fn a_restart_gives_a_throttled_stream_no_new_share() {
+        let store = MemoryStore::new();
+        let greedy = StreamUid::from_bits(7);
+        let is_throttled_after_restart = |used| {
+            let mut shares = Shares::load(&store);
+            let throttled = shares.throttled(&usage(used), &HashMap::from([(greedy, used)]));
+            shares.save(&store);
+            throttled.contains(&greedy)
+        };
+        let throttled = [80_000, 91_000, 50_000, 91_000].map(is_throttled_after_restart);
+        assert_eq!(throttled, [false, true, false, false]);
     }
 
     #[test]

@@ -140,7 +140,7 @@ use crate::refusal;
         "self.mode == 'OnDemand' || (!has(self.warmThroughputMiBps) && self.recordDistribution != 'Auto')"
     )
     .message(refusal::ON_DEMAND_ONLY),
-    validation = Rule::new("has(self.maxSize) || !has(self.whenFull) || self.whenFull == 'Reject'").message(refusal::WHEN_FULL)
+    validation = Rule::new("!has(self.whenFull) || has(self.maxSize) || self.whenFull == 'Reject'").message(refusal::WHEN_FULL)
 )]
 pub struct DataStreamSpec {
     /// Name of the stream in the Kinesis API. Defaults to the object's name. Immutable.

@@ -880,7 +880,7 @@ spec:
             - message: 'warmThroughputMiBps and recordDistribution Auto require mode OnDemand: set the mode, or remove them'
               rule: self.mode == 'OnDemand' || (!has(self.warmThroughputMiBps) && self.recordDistribution != 'Auto')
             - message: 'whenFull: DropOldest needs maxSize: write a size, or remove whenFull'
-              rule: has(self.maxSize) || !has(self.whenFull) || self.whenFull == 'Reject'
+              rule: '!has(self.whenFull) || has(self.maxSize) || self.whenFull == ''Reject'''
           status:
             default:
               observedGeneration: -1

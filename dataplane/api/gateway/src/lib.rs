@@ -30,6 +30,7 @@ mod routing;
 mod services;
 mod sign_outs;
 mod size_limits;
+mod size_watch;
 mod token_keys;
 mod unknown_actions;
 
@@ -51,6 +52,7 @@ pub use response_budget::ResponseBudget;
 pub use routing::{Invocation, InvocationIds};
 pub use services::Services;
 pub use sign_outs::SessionId;
-pub use size_limits::{SizeLimits, enforce_size_limits};
+pub use size_limits::SizeLimits;
+pub use size_watch::enforce_size_limits;
 pub use token_keys::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};
 pub use unknown_actions::policy_warnings;

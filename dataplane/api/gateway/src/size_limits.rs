@@ -1,7 +1,6 @@
-//! Keeps streams within their `maxSize`.
+//! Decides whether a stream has reached its `maxSize`.
 //!
-//! Each gateway measures the streams that it writes to, and adds what it has stored since. A full stream rejects puts, or the
-//! gateway moves its trim horizon in the catalog, which the shard pods follow as they do a shorter retention.
+//! Each gateway measures the streams that it writes to, and adds what it has stored since.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,21 +8,15 @@ use std::time::Duration;
 
 use anabranch_catalog::manifests::{SizeLimit, WhenFull};
 use anabranch_domain::StreamUid;
-use anabranch_domain::catalog::{PurgeStream, Stream};
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
+use anabranch_domain::catalog::Stream;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
-use tracing::warn;
-
-use crate::services::Services;
+use tokio::time::{Instant, timeout};
 
 /// How often a stream with puts is measured.
 const BUSY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often any other stream that drops records is measured, because its limit may have been lowered.
 const IDLE_INTERVAL: Duration = Duration::from_secs(10);
-const TICK: Duration = Duration::from_millis(250);
 /// A put waits for a measurement if the last one is older, and at most this long.
 const AGE_MAX: Duration = Duration::from_secs(3);
 
@@ -39,10 +32,9 @@ pub struct SizeLimits {
 struct Known {
     /// The last measurement, and the bytes that this gateway has stored since its start.
     bytes: u64,
-    /// All that this gateway has stored.
-    stored_bytes: u64,
+    /// In bytes. `None` between measurements.
+    stored_during_measurement: Option<u64>,
     measured_at: Option<Instant>,
-    is_measuring: bool,
     /// Whether a put has come since the last measurement began, or the stream has more to drop.
     is_busy: bool,
 }
@@ -59,7 +51,7 @@ impl Known {
             WhenFull::DropOldest if self.is_busy => age >= BUSY_INTERVAL,
             WhenFull::DropOldest => age >= IDLE_INTERVAL,
         };
-        is_due && !self.is_measuring
+        is_due && self.stored_during_measurement.is_none()
     }
 }
 
@@ -99,78 +91,44 @@ impl SizeLimits {
     pub(crate) fn note_stored(&self, stream: &Stream, bytes: u64) {
         if let Some(known) = self.by_stream.lock().get_mut(&stream.uid) {
             known.bytes += bytes;
-            known.stored_bytes += bytes;
+            if let Some(stored) = &mut known.stored_during_measurement {
+                *stored += bytes;
+            }
         }
     }
 
-    /// The streams whose measurement begins now. Forgets those without a limit.
-    fn take_due(&self, services: &Services) -> Vec<(Arc<Stream>, SizeLimit)> {
-        let snapshot = services.snapshot();
-        let serving = snapshot.streams.values().filter(|it| it.is_serving());
-        let mut limited: Vec<_> = serving
-            .filter_map(|stream| Some((Arc::clone(stream), services.status.size_limit(stream)?)))
-            .collect();
-
+    /// Those of the `limited` streams whose measurement begins now. Forgets all other streams.
+    pub(crate) fn take_due(
+        &self,
+        mut limited: Vec<(Arc<Stream>, SizeLimit)>,
+    ) -> Vec<(Arc<Stream>, SizeLimit)> {
         let mut by_stream = self.by_stream.lock();
         let mut earlier = std::mem::take(&mut *by_stream);
         limited.retain(|(stream, limit)| {
             let mut known = earlier.remove(&stream.uid).unwrap_or_default();
             let is_due = known.is_due(*limit);
-            known.is_measuring |= is_due;
-            known.is_busy &= !is_due;
+            if is_due {
+                known.stored_during_measurement = Some(0);
+                known.is_busy = false;
+            }
             by_stream.insert(stream.uid, known);
             is_due
         });
         limited
     }
 
-    async fn measure(&self, services: &Services, stream: Arc<Stream>, limit: SizeLimit) {
-        let stored_bytes = |known: &Known| known.stored_bytes;
-        let stored_before = self.by_stream.lock().get(&stream.uid).map(stored_bytes);
-        let spans = services.shards.spans(&stream).await;
-        let drops = limit.when_full == WhenFull::DropOldest;
-        let horizon = spans.horizon(limit.bytes).filter(|_| drops);
-        // A horizon in the future, from the clock of one pod, would drop the next records of all others.
-        let horizon = horizon.map(|time| time.min(services.now()));
-        if let Some(time) = horizon.filter(|time| *time > stream.dropped_before()) {
-            let change = PurgeStream {
-                stream: stream.name.clone(),
-                purge: stream.drop_before(time),
-                replaces: stream.purge.clone(),
-            };
-            if let Err(error) = services.catalog.commit(change.into()).await {
-                warn!(stream = %stream.name, %error, "oldest records not dropped, retrying");
-            }
-        }
-
+    /// Ends a measurement that has found `bytes`.
+    pub(crate) fn note_measured(&self, stream: &Stream, bytes: u64, has_more_to_drop: bool) {
         if let Some(known) = self.by_stream.lock().get_mut(&stream.uid) {
-            let stored_since = (known.stored_bytes).saturating_sub(stored_before.unwrap_or(0));
-            known.bytes = spans.bytes() + stored_since;
-            known.is_measuring = false;
-            known.is_busy |= horizon.is_some();
+            known.bytes = bytes + known.stored_during_measurement.take().unwrap_or(0);
+            known.is_busy |= has_more_to_drop;
             known.measured_at = Some(Instant::now());
         }
         self.measured.notify_waiters();
     }
-}
 
-/// Measures the streams with a maximum size, and drops their oldest records where that is chosen. Runs until dropped.
-pub async fn enforce_size_limits(services: Arc<Services>) {
-    let limits = &services.size_limits;
-    let mut running = FuturesUnordered::new();
-    loop {
-        for (stream, limit) in limits.take_due(&services) {
-            running.push(limits.measure(&services, stream, limit));
-        }
-        let measuring = async {
-            while running.next().await.is_some() {}
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            biased;
-            () = measuring => {}
-            () = limits.wanted.notified() => {}
-            () = sleep(TICK) => {}
-        }
+    /// Waits until a put needs a measurement.
+    pub(crate) async fn wanted(&self) {
+        self.wanted.notified().await;
     }
 }

@@ -21,6 +21,7 @@ use crate::proposal_responder::ProposalResponder;
 use crate::read_index::ReadIndex;
 use crate::repair::LogRepair;
 use crate::replica::Replica;
+use crate::room::Room;
 use crate::running::Running;
 use crate::transport::receive::Receiver;
 use crate::types::Trim;
@@ -178,8 +179,17 @@ impl Group {
         replica.is_none_or(|replica| replica.look(Replica::is_fully_replicated))
     }
 
-    pub fn room(&self) -> crate::Room {
-        crate::Room::of(&self.0)
+    pub fn room(&self) -> Room {
+        let is_here = self.0.settings.room.has(self.0.journal.shard());
+        let lacks_majority = match self.0.has_peers().then(|| self.0.replica()) {
+            None => !is_here,
+            Some(running) => running.is_some_and(|it| it.look(|it| it.lacks_room(is_here))),
+        };
+        match (lacks_majority, is_here) {
+            (true, _) => Room::Nowhere,
+            (false, true) => Room::Here,
+            (false, false) => Room::Elsewhere,
+        }
     }
 
     /// Whether a message of another replica arrived within the last `duration`.

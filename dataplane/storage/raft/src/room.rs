@@ -10,8 +10,6 @@ use std::collections::HashSet;
 use anabranch_domain::ShardUid;
 use parking_lot::RwLock;
 
-use crate::group_state::GroupState;
-
 /// The shards for which the volume of this process has no room.
 #[derive(Debug, Default)]
 pub struct VolumeRoom(RwLock<HashSet<ShardUid>>);
@@ -34,20 +32,4 @@ pub enum Room {
     Elsewhere,
     /// No majority of the replicas has room.
     Nowhere,
-}
-
-impl Room {
-    pub(crate) fn of(group: &GroupState) -> Self {
-        let is_here = group.settings.room.has(group.journal.shard());
-        let replica = group.has_peers().then(|| group.replica());
-        let lacks_majority = match replica {
-            None => !is_here,
-            Some(running) => running.is_some_and(|it| it.look(|it| it.lacks_room(is_here))),
-        };
-        match (lacks_majority, is_here) {
-            (true, _) => Self::Nowhere,
-            (false, true) => Self::Here,
-            (false, false) => Self::Elsewhere,
-        }
-    }
 }

@@ -70,4 +70,4 @@ pub use tier::backup_tail::upload_tail;
 pub use tier::{BucketMismatch, Round, ServedFrom, Tier, TierSettings, TierTarget, Tiering};
 pub use volume::catalog_copy::CatalogCopy;
 pub use volume::shard_manifest::ShardManifest;
-pub use volume::space::SpaceWatch;
+pub use volume::space_watch::SpaceWatch;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anabranch_access::Caller;
 use anabranch_domain::StreamName;
-use anabranch_process::Holder;
 use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;
 use http::HeaderMap;
@@ -18,7 +17,7 @@ use super::{
     settle_queue_records, subscribe_to_shard,
 };
 use crate::access::{self, Access, Admitted, Authorized};
-use crate::fanout::EventStream;
+use crate::operations::OperationOutput;
 use crate::request::addressing::StreamAddress;
 use crate::request::call_rates;
 use crate::request::errors::not_implemented;
@@ -52,16 +51,6 @@ impl<'a> Client<'a> {
             Producer::Unknown
         }
     }
-}
-
-/// The output of an operation.
-pub enum OperationOutput {
-    /// An encoded response body.
-    Body(Bytes),
-    /// An encoded response body with records, and the holder of its memory.
-    Records(Holder, Bytes),
-    /// The frames of a `SubscribeToShard` response, and the holder of their memory.
-    EventStream(Holder, EventStream),
 }
 
 /// How long a request for an unknown stream waits for an up-to-date catalog. With its usual three attempts, an SDK then

@@ -33,6 +33,7 @@ mod list_streams;
 mod list_tags_for_resource;
 mod list_tags_for_stream;
 mod merge_shards;
+mod output;
 mod put_record;
 mod put_records;
 mod put_resource_policy;
@@ -55,4 +56,5 @@ mod update_stream_record_distribution_strategy;
 mod update_stream_warm_throughput;
 
 pub(crate) use channels::check_none as check_no_channels;
-pub use dispatch::{Client, OperationOutput, dispatch};
+pub use dispatch::{Client, dispatch};
+pub use output::OperationOutput;

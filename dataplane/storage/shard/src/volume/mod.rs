@@ -5,3 +5,4 @@ pub(crate) mod catalog_copy;
 pub(crate) mod shard_manifest;
 mod shares;
 pub(crate) mod space;
+pub(crate) mod space_watch;

@@ -255,10 +255,10 @@ def process_of(pod: str) -> int | None:
     return process_with(f"--pod-name={pod}")
 
 
-def process_with(argument: str, file: str = "cmdline") -> int | None:
+def process_with(argument: str) -> int | None:
     for process in Path("/proc").glob("[0-9]*"):
         try:
-            if argument.encode() in (process / file).read_bytes().split(b"\0"):
+            if argument.encode() in (process / "cmdline").read_bytes().split(b"\0"):
                 return int(process.name)
         except OSError:
             continue

@@ -10,7 +10,7 @@ import statistics
 import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from cluster.disks import Disk
-from e2e.installation import Installation, Load, install, process_with
+from e2e.installation import Installation, Load, install
 from e2e.test_deleted_claims import status, until_checkpointed, until_healthy
 from harness.cluster import Cluster
 from harness.server import binary
@@ -102,14 +102,21 @@ def print_latency(load: Load, when: str) -> None:
     load.seconds.clear()
 
 
+def peaks_mib(pod: str) -> Iterator[int]:
+    """Of the processes in all pods of this name. Another namespace has such pods too."""
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if f"HOSTNAME={pod}".encode() in (process / "environ").read_bytes().split(b"\0"):
+                lines = (process / "status").read_text().splitlines()
+                yield from (int(line.split()[1]) // 1024 for line in lines if line.startswith("VmHWM"))
+
+
 def check_pods(site: Installation) -> None:
     for pod in site.get("pods")["items"]:
         name, component = pod["metadata"]["name"], pod["metadata"]["labels"].get("app.kubernetes.io/component")
         assert not any(it["restartCount"] for it in pod["status"].get("containerStatuses", [])), name
         if component in LIMITS_MIB:
-            process = process_with(f"HOSTNAME={name}", "environ")
-            lines = Path(f"/proc/{process}/status").read_text().splitlines()
-            peak_mib = next(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) // 1024
+            peak_mib = max(peaks_mib(name))
             print(f"{name}: {peak_mib} MiB")
             assert peak_mib < LIMITS_MIB[component], name
 

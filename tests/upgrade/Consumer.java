@@ -71,8 +71,8 @@ public final class Consumer implements ShardRecordProcessor {
         String outcome = "checkpointed";
         try {
             input.checkpointer().checkpoint();
-        } catch (KinesisClientLibException | KinesisClientLibRetryableException failure) {
-            // The tables can be unavailable while a pod restarts. The KCL skips a batch whose processor throws.
+        } catch (KinesisClientLibException | RuntimeException failure) {
+            // The tables can be unavailable, or the SDK out of connections, while a node is lost. The KCL skips a batch whose processor throws.
             failure.printStackTrace();
             outcome = "processed";
         }

@@ -88,7 +88,12 @@ impl DiskReserve {
         // The open segment has its space already. Its last sixteenth is for the frames of trims.
         let unwritten = self.unwritten_bytes.load(Ordering::Relaxed);
         let fits_in_segment = unwritten > self.next_segment_bytes.load(Ordering::Relaxed) / 16;
-        let needed = self.trim_bytes() / if fits_in_segment { 8 } else { 1 };
+        let needed = if fits_in_segment {
+            // Trims then need no new segment, only space for a flush of the index.
+            self.trim_bytes() / 8
+        } else {
+            self.trim_bytes()
+        };
         self.free_bytes() >= needed
     }
 

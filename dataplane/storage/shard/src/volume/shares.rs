@@ -15,13 +15,16 @@ use std::time::Duration;
 
 use anabranch_domain::StreamUid;
 use anabranch_store::keys::CatalogKey;
-use anabranch_store::{Family, Store, Usage, WriteSet};
+use anabranch_store::{Family, Store, StoreError, Usage, WriteSet};
 use tokio::time::Instant;
+use tracing::warn;
 
 /// The growth of this time predicts when the volume is full. It has several rounds of retention.
 const TREND_WINDOW: Duration = Duration::from_mins(5);
 const TREND_WINDOW_MIN: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The UID and the size of one stream in the stored value.
+const ENCODED_SIZE_BYTES: usize = 16 + 8;
 
 /// What the store uses and may still use.
 pub(super) const fn capacity(usage: &Usage) -> u64 {
@@ -38,10 +41,13 @@ pub(super) const fn bytes_until_low(usage: &Usage) -> u64 {
 pub(super) struct Shares(Option<HashMap<StreamUid, u64>>);
 
 impl Shares {
-    /// Unreadable shares begin anew. Blocks.
+    /// If the stored sizes cannot be read, the next measurement takes their place. Blocks.
     pub(super) fn load(store: &dyn Store) -> Self {
-        let value = store.get(Family::Catalog, &key()).ok().flatten();
-        Self(value.and_then(|value| value.chunks(24).map(decode_size).collect()))
+        let value = store.get(Family::Catalog, &key()).unwrap_or_else(|error| {
+            warn!(%error, "cannot read the shares of a low volume");
+            None
+        });
+        Self(value.and_then(|value| value.chunks(ENCODED_SIZE_BYTES).map(decode_size).collect()))
     }
 
     /// Does not wait. After a failure, the shares hold until the process ends.
@@ -49,7 +55,7 @@ impl Shares {
         let mut set = WriteSet::new();
         if let Some(sizes) = &self.0 {
             let mut value = Vec::new();
-            for (stream, bytes) in sizes.iter().filter(|it| *it.1 > 0) {
+            for (stream, bytes) in sizes.iter().filter(|(_, bytes)| **bytes > 0) {
                 value.extend(stream.to_bits().to_be_bytes());
                 value.extend(bytes.to_be_bytes());
             }
@@ -57,7 +63,12 @@ impl Shares {
         } else {
             set.delete(Family::Catalog, key());
         }
-        store.submit(set, Box::new(drop));
+        let log_failure = |result: Result<(), StoreError>| {
+            if let Err(error) = result {
+                warn!(%error, "cannot store the shares of a low volume");
+            }
+        };
+        store.submit(set, Box::new(log_failure));
     }
 
     pub(super) const fn are_in_force(&self) -> bool {

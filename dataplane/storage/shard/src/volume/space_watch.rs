@@ -65,12 +65,13 @@ impl SpaceWatch {
         let denied = denied.flat_map(|it| it.shards.values()).map(|it| it.uid);
         self.registry.room().deny_only(denied.collect());
 
+        users.retain(|stream| sizes[&stream.uid] > 0);
         users.sort_by_key(|it| std::cmp::Reverse((throttled.contains(&it.uid), sizes[&it.uid])));
         let users = users.iter().map(|it| (it.name.clone(), sizes[&it.uid]));
         let space = Space {
             usage,
             full_in: self.trend.full_in(&usage, Instant::now()),
-            users: users.filter(|it| it.1 > 0).take(NAMED_STREAMS).collect(),
+            users: users.take(NAMED_STREAMS).collect(),
         };
         self.metrics.set_outlook(space.full_in, &space.users);
         *self.registry.shared().space.lock() = Some(space);

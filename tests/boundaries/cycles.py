@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Find the Rust files of a crate that import each other. A module and its own children may."""
+"""Find the Rust files of a crate that import each other. A module and its own children may.
+
+If the documentation of a crate has a table of layers, also find the imports that point to a higher layer.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +23,8 @@ INLINE_MODULE = re.compile(r"^(?:pub\S* )?mod \w+ \{$.*?^\}", re.DOTALL | re.MUL
 TEST_MODULE = re.compile(r"#\[cfg\(test\)\]\s*(?:pub\S* )?mod (\w+);")
 USE = re.compile(r"\buse\s+([^;]+);")
 INLINE_PATH = re.compile(r"\b(?:crate|super)(?:::\w+)+")
+LAYER_TABLE = re.compile(r"^//! \| Layer \|.*\n((?://! \|.*\n)+)", re.MULTILINE)
+LAYER = re.compile(r"^//! \| \[?`(\w+)`", re.MULTILINE)
 #: No item is re-exported more often than this.
 REEXPORTS_MAX = 8
 
@@ -102,6 +107,24 @@ def cycles(root: Path) -> Iterator[list[Path]]:
             graph[cycle[0]].remove(cycle[1])
 
 
+def layer_violations(root: Path) -> Iterator[str]:
+    table = LAYER_TABLE.search(root.read_text())
+    if table is None:
+        return
+    layers = LAYER.findall(table[1])
+    modules = dict(read_modules(root))
+    for path, module in modules.items():
+        if not path:
+            continue
+        if path[0] not in layers:
+            yield f"{module.file} is in no layer of {root}"
+            continue
+        higher = set(layers[: layers.index(path[0])])
+        used = [defining_module(modules, path, written) for written in module.mentions]
+        for layer in sorted(higher & {other[0] for other in used if other}):
+            yield f"{module.file} must not use `{layer}`, which is a higher layer in {root}"
+
+
 def main() -> int:
     command = ["git", "ls-files", "-co", "--exclude-standard", *(sys.argv[1:] or ["crds", "dataplane", "operator"])]
     listed = subprocess.run(command, capture_output=True, check=True, text=True).stdout.splitlines()
@@ -110,7 +133,10 @@ def main() -> int:
     for folder, cycle in found:
         files = " -> ".join(str(file.relative_to(folder)) for file in cycle)
         print(f"boundaries: these files of {folder} import each other: {files}", file=sys.stderr)
-    return 1 if found else 0
+    violations = [violation for root in roots for violation in layer_violations(root)]
+    for violation in violations:
+        print(f"boundaries: {violation}", file=sys.stderr)
+    return 1 if found or violations else 0
 
 
 if __name__ == "__main__":

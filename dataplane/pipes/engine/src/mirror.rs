@@ -13,9 +13,7 @@ pub(crate) mod resent;
 pub(crate) mod returned_copies;
 pub(crate) mod settings;
 pub(crate) mod source_reader;
-pub(crate) mod standby_gate;
 mod target;
-pub(crate) mod witnesses;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,11 +29,11 @@ use self::description::{Landmark, SourceDescription};
 use self::quota::Account;
 use self::target::check_target;
 pub(crate) use self::target::identify_target;
-use crate::mirror::witnesses::Witnesses;
-use crate::pipe::run::Run;
-use crate::pipe::tasks::Stop;
+use crate::model::spread::open_shards;
+use crate::model::witnesses::Witnesses;
+use crate::run::Run;
 use crate::status::report::{Cause, SourceFacts, WAITING_FOR_SOURCE};
-use crate::worker::spread::open_shards;
+use crate::tasks::Stop;
 
 /// The pause between two checks. It is no whole number of seconds, so that the `Date` headers of the checks narrow the time of
 /// the source.

@@ -3,9 +3,6 @@
 //! The owner of a pipe's lease decides which workers share its shards. Before a worker changes the lease, it removes the layout, and
 //! gives those workers time to store their positions. That only avoids duplicates: the lease fences them in any case.
 
-pub(crate) mod assignment;
-pub(crate) mod spread;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,20 +20,21 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::failed::listing;
+use crate::configured::ConfiguredPipe;
 use crate::memory::budget::Budget;
 use crate::mirror::quota::DescribeQuotas;
-use crate::pipe::configured::ConfiguredPipe;
-use crate::pipe::expiry::OriginTask;
+use crate::model::assignment::{HEARTBEAT_INTERVAL, Liveness, Workers, assign, next_lease};
+use crate::model::health::PipePhase;
+use crate::model::spread::{Balancer, Layout, Member, Observation, checksum};
 use crate::pipe::pipe_task::PipeTask;
 use crate::pipe::shards::Membership;
-use crate::progress::state::{PipeState, SharedState, StoredLease, TakeOutcome, Takeover};
-use crate::progress::stored::ReplayOrder;
-use crate::services::{RealServices, Services};
-use crate::status::health::PipePhase;
+use crate::read::expiry::OriginTask;
+use crate::replay::listing;
+use crate::run::services::Services;
+use crate::state::pipe_state::{PipeState, SharedState, StoredLease, TakeOutcome, Takeover};
+use crate::state::stored::ReplayOrder;
 use crate::status::report::{PipeReport, PipeRole};
-use crate::worker::assignment::{HEARTBEAT_INTERVAL, Liveness, Workers, assign, next_lease};
-use crate::worker::spread::{Balancer, Layout, Member, Observation, checksum};
+use crate::wiring::services::RealServices;
 
 /// The most pipes that a worker releases or takes before its next heartbeat.
 const CHANGES_MAX: usize = 100;

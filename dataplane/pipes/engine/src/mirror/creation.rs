@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 use tracing::info;
 
 use super::settings::Settings;
-use crate::pipe::run::Run;
-use crate::pipe::tasks::Stop;
+use crate::run::Run;
+use crate::tasks::Stop;
 
 /// How long a new stream may take to become active. After that, the mirror waits for it as for any target.
 const ACTIVE_TIMEOUT: Duration = Duration::from_mins(2);

@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::quota::Account;
-use crate::pipe::run::Run;
-use crate::pipe::tasks::Stop;
+use crate::run::Run;
+use crate::tasks::Stop;
 
 /// The shortest pause between two routine descriptions of one source. Many mirrors of one account make it longer.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);

@@ -13,7 +13,7 @@
 //! **Invariants:** all copies of a partition key with one hash key at the source have one hash key in the target. So have the copies
 //! of a spread key that come from one shard.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use anabranch_domain::HashKey;
@@ -22,14 +22,12 @@ use anabranch_wire::{Aggregate, Text};
 use parking_lot::Mutex;
 
 use super::resent::{HashKeys, hash_keys};
+use crate::model::witnesses::SpreadKeys;
 
 /// Each write of the positions has the spread keys. A stream with more of them is spread by their own hashes too.
 const SPREAD_KEYS_MAX: usize = 100;
 /// A partition key that is busy enough to need several shards comes again long before this many others.
 const SIGHTINGS_MAX: usize = 4_096;
-
-/// For the hash of each spread key, the middle of the source shard whose copies stay at that hash.
-pub(crate) type SpreadKeys = BTreeMap<HashKey, HashKey>;
 
 /// For the hashes of recent partition keys, the range of the source shard that last had a record with the key.
 #[derive(Debug, Default)]

@@ -11,9 +11,9 @@ use anabranch_wire::ErrorKind;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use crate::pipe::run::Run;
-use crate::pipe::tasks::Stop;
-use crate::worker::assignment::HEARTBEAT_INTERVAL;
+use crate::model::assignment::HEARTBEAT_INTERVAL;
+use crate::run::Run;
+use crate::tasks::Stop;
 
 /// A failover repeats the records of about twice this time, in addition to its margin.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use anabranch_wire::Aggregate;
 use anabranch_wire::shapes::{Record, Shard};
 
+use crate::model::spread::{open_shards, parents};
 use crate::status::report::SkippedRecords;
-use crate::worker::spread::{open_shards, parents};
 
 /// The KPL gives this partition key to all aggregates. Other libraries take that of the first member, and resend nothing.
 const KPL_KEY: Option<&str> = Some("a");

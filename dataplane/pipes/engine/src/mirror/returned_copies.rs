@@ -13,8 +13,8 @@ use anabranch_wire::shapes::Record;
 use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
 
-use crate::pipe::run::Run;
-use crate::services::{Reading, ShardEvents};
+use crate::run::Run;
+use crate::run::services::{Reading, ShardEvents};
 
 /// Asks the source of a new mirror for an opposite mirror. If the source refuses, all copies are left out, and the status counts them.
 pub(crate) async fn decide(run: &Run) -> Result<(), CallError> {

@@ -8,8 +8,8 @@ use futures_util::stream::iter;
 
 use crate::mirror::creation::{find_target, missing_target};
 use crate::mirror::settings::differences;
-use crate::mirror::witnesses::{LossCause, TargetLoss, TargetStream, Witness, Witnesses};
-use crate::pipe::run::Run;
+use crate::model::witnesses::{LossCause, TargetLoss, TargetStream, Witness, Witnesses};
+use crate::run::Run;
 
 /// How many shards of the target are asked at a time.
 const LOOKUPS_MAX: usize = 32;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_wire::shapes::Shard;
 
-use crate::progress::stored::StoredPosition;
-use crate::worker::spread::{open_shards, parents};
+use crate::model::spread::{open_shards, parents};
+use crate::state::stored::StoredPosition;
 
 /// What one worker knows about the shards of a pipe.
 #[derive(Debug, Default)]

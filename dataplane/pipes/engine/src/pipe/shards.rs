@@ -12,23 +12,23 @@ use serde_json::Value;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
-use crate::failed::discards::EarlierDiscards;
-use crate::flow::lane::ShardHandle;
-use crate::flow::route::{FileLane, Route};
-use crate::flow::shard_task::ShardTask;
+use crate::deliver::lane::ShardHandle;
+use crate::deliver::route::{FileLane, Route};
 use crate::mirror::hash_keys::{CopyPlacement, Sightings};
 use crate::mirror::read_failure;
 use crate::mirror::resent::{ResentMembers, closed_ranges};
-use crate::pipe::expiry::{self, Expiry};
-use crate::pipe::run::{Run, within};
+use crate::model::spread::{Layout, open_shards, parents};
 use crate::pipe::shard_order::{KnownShards, ShardOrder, has_expired};
-use crate::pipe::tasks::Stop;
 use crate::progress::ledger::{InTarget, Resume};
-use crate::progress::state::PipeState;
-use crate::progress::stored::{
+use crate::read::earlier_discards::EarlierDiscards;
+use crate::read::expiry::{self, Expiry};
+use crate::read::shard_task::ShardTask;
+use crate::run::{Run, within};
+use crate::state::pipe_state::PipeState;
+use crate::state::stored::{
     AT_TIMESTAMP, PipeOrigin, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON,
 };
-use crate::worker::spread::{Layout, open_shards, parents};
+use crate::tasks::Stop;
 
 /// How often the positions of expired shards are removed.
 const PRUNE_INTERVAL: Duration = Duration::from_hours(1);

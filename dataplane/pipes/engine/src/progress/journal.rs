@@ -25,12 +25,12 @@ use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::pipe::tasks::Stop;
+use crate::model::assignment::LOST_AFTER;
 use crate::progress::ledger::{Changes, Ledger};
-use crate::progress::state::{PipeState, REVISIONS, WITNESSES};
-use crate::progress::stored::Plan;
+use crate::state::pipe_state::{PipeState, REVISIONS, WITNESSES};
+use crate::state::stored::Plan;
 use crate::status::report::PipeReport;
-use crate::worker::assignment::LOST_AFTER;
+use crate::tasks::Stop;
 
 /// How often changed positions are stored. After a crash, at most this much is sent again.
 pub(crate) const STORE_INTERVAL: Duration = Duration::from_secs(1);

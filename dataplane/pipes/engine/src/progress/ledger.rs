@@ -13,9 +13,9 @@ use anabranch_wire::Text;
 use anabranch_wire::lease::Lease as ShardPosition;
 use serde_json::{Value, json};
 
-use crate::failed::discards::{Discard, OpenRange};
 use crate::progress::shard::Progress;
-use crate::progress::stored::{
+use crate::state::discarded_range::{Discard, OpenRange};
+use crate::state::stored::{
     Confirmed, LaneMarks, Plan, PositionBuilder, ShareTotals, StoredPosition, UnconfirmedBatch,
 };
 

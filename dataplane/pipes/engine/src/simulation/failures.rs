@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use super::targets::{Document, Fate};
 use super::world::KEYS;
 use super::{Kind, Scenario, Simulation, in_paused_time};
-use crate::failed::discards::RANGES_MAX;
-use crate::pipe::configured::ConfiguredPipe;
+use crate::configured::ConfiguredPipe;
+use crate::replay::discards::RANGES_MAX;
 
 const SETTLING_TIME: Duration = Duration::from_mins(2);
 /// The kinds of targets that can replay.

@@ -28,9 +28,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::targets::{Document, Fate};
 use self::world::{KEYS, Link, World, chance, shard_id, up_to};
+use crate::configured::ConfiguredPipe;
 use crate::memory::budget::Budget;
-use crate::pipe::configured::ConfiguredPipe;
-use crate::progress::state::PipeState;
+use crate::state::pipe_state::PipeState;
 use crate::{Reports, Worker};
 
 const FAULT_TIME: Duration = Duration::from_mins(2);

@@ -15,11 +15,11 @@ use tokio::time::sleep;
 use super::targets::Fate;
 use super::world::{KEYS, Link, World};
 use super::{Kind, Scenario, Simulation, in_paused_time, is_nightly};
-use crate::pipe::configured::ConfiguredPipe;
-use crate::pipe::tasks::Stop;
+use crate::configured::ConfiguredPipe;
+use crate::model::assignment::next_lease;
 use crate::progress::journal::Owner;
-use crate::progress::state::PipeState;
-use crate::worker::assignment::next_lease;
+use crate::state::pipe_state::PipeState;
+use crate::tasks::Stop;
 
 fn simulation(kind: Kind) -> Simulation {
     Simulation::new(Scenario {

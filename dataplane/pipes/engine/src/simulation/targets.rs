@@ -20,8 +20,8 @@ use tokio::time::Instant;
 
 use super::Kind;
 use super::world::{Facts, World, chance};
-use crate::failed::dead_letters::{DeadLetter, DeadLetters, Failure, Letters};
-use crate::services::Outputs;
+use crate::dead_letters::{DeadLetter, DeadLetters, Failure, Letters};
+use crate::run::services::Outputs;
 
 const WINDOW_MILLIS: i64 = 5_000;
 

@@ -25,11 +25,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Scenario;
 use super::targets::{self, Received};
+use crate::configured::ConfiguredPipe;
 use crate::mirror::source_reader::read_until;
-use crate::mirror::witnesses::Witness;
-use crate::pipe::configured::ConfiguredPipe;
-use crate::progress::state::StateStore;
-use crate::services::{Outputs, Reading, Services, ShardEvents};
+use crate::model::witnesses::Witness;
+use crate::run::services::{Outputs, Reading, Services, ShardEvents};
+use crate::state::pipe_state::StateStore;
 
 /// Partition keys are the numbers below this one, and are their own hash keys.
 pub(super) const KEYS: u32 = 12;

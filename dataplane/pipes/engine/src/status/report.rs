@@ -34,12 +34,12 @@ use self::shares::add_share;
 pub(crate) use self::skipped::SkippedRecords;
 use self::starts::Starts;
 use self::totals::Totals;
-use crate::failed::dead_letters::LetterClock;
-use crate::mirror::witnesses::Witnesses;
-use crate::pipe::configured::ConfiguredPipe;
-use crate::progress::stored::{ShareReport, TotalsByShare};
-use crate::status::health::{PipeHealth, PipePhase};
-use crate::worker::spread::Load;
+use crate::configured::ConfiguredPipe;
+use crate::model::health::{PipeHealth, PipePhase};
+use crate::model::letter_clock::LetterClock;
+use crate::model::spread::Load;
+use crate::model::witnesses::Witnesses;
+use crate::state::stored::{ShareReport, TotalsByShare};
 
 /// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::rejected::{RecentRejections, Tally};
 use super::totals::Totals;
 use super::{PipeReport, mirror, target};
-use crate::mirror::witnesses::Witnesses;
-use crate::pipe::configured::ConfiguredPipe;
-use crate::progress::stored::TotalsByShare;
-use crate::status::health::PipePhase;
+use crate::configured::ConfiguredPipe;
+use crate::model::health::PipePhase;
+use crate::model::witnesses::Witnesses;
+use crate::state::stored::TotalsByShare;
 
 /// The member of the entry that has its [`Losses`]. Only workers read it.
 const LOSSES: &str = "losses";

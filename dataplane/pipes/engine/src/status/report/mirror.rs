@@ -7,7 +7,7 @@ use anabranch_crds::DesiredPipe;
 use anabranch_pipe_api::pipe_state::{MirrorProgress, StoredPipeHealth};
 use anabranch_wire::Timestamp;
 
-use crate::mirror::witnesses::{LossCause, TargetLoss};
+use crate::model::witnesses::{LossCause, TargetLoss};
 
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The oldest records of a source expire while the mirror starts. So it promises only those that have this much time left.

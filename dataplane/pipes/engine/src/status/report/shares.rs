@@ -2,8 +2,8 @@
 
 use anabranch_pipe_api::pipe_state::{STARTING, StateSentence};
 
-use crate::progress::stored::ShareReport;
-use crate::status::health::{PipeHealth, PipePhase};
+use crate::model::health::{PipeHealth, PipePhase};
+use crate::state::stored::ShareReport;
 
 /// The pipe is as healthy as its worst share.
 pub(super) fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&ShareReport>) {

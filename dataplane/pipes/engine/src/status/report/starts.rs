@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use crate::pipe::configured::ConfiguredPipe;
+use crate::configured::ConfiguredPipe;
 
 #[derive(Debug, Default)]
 pub(crate) struct Starts(Mutex<PipeStarts>);

@@ -9,7 +9,7 @@ use anabranch_pipe_api::pipe_state::{
     PipeCounts, StoredDeadLetters, StoredDiscards, StoredPipeHealth,
 };
 
-use crate::progress::stored::{ShareTotals, TotalsByShare};
+use crate::state::stored::{ShareTotals, TotalsByShare};
 
 #[derive(Debug, Default)]
 pub(crate) struct Totals {

@@ -1,0 +1,201 @@
+//! Hands the user records of one shard to one lane. Holds back those that the target could never take.
+
+use std::sync::Arc;
+
+use anabranch_pipes_records::{Batch, Checkpoint, PlannedFiles, UserRecord};
+use anabranch_wire::Text;
+use tokio_util::sync::CancellationToken;
+
+use crate::dead_letters::Stage;
+use crate::deliver::queue::{Sender, Signal};
+use crate::model::intake::Decoded;
+use crate::model::retry::{FailureCondition, Part, RETRY_BACKOFF};
+use crate::run::{Run, record_id, within};
+use crate::status::report::Place;
+use crate::tasks::Stop;
+
+#[derive(Debug)]
+pub(crate) struct Feeder {
+    pub(crate) run: Arc<Run>,
+    pub(crate) shard: Text,
+    pub(crate) place: Place,
+    pub(crate) lane: Sender,
+    /// An earlier worker has finished the records up to here.
+    pub(crate) done: Option<Checkpoint>,
+    /// The end of the batch that the earlier worker was sending.
+    pub(crate) planned_end: Option<Checkpoint>,
+    /// Cancelled when that batch is finished, if it is one for all shards.
+    pub(crate) plan_done: Option<CancellationToken>,
+    pub(crate) planned_files: Option<PlannedFiles>,
+    pub(crate) dropped: DroppedParts,
+}
+
+/// How many parts of the last transformed record the transformation has dropped.
+#[derive(Debug, Default)]
+pub(crate) struct DroppedParts {
+    sequence_number: Text,
+    count: u32,
+}
+
+/// Whether the target has to read its columns again before it rejects a record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Refresh {
+    Needed,
+    /// The target has read its columns since the record was read.
+    NotNeeded,
+}
+
+impl Feeder {
+    /// Checks the records, and queues those that pass. Waits at a rejected record until it passes or is dead-lettered.
+    pub(crate) async fn feed(&mut self, records: Vec<Decoded>) -> Result<(), Stop> {
+        let mut checked = Vec::with_capacity(records.len());
+        let mut refresh = Refresh::Needed;
+        for Decoded { mut record, error } in records {
+            if self.done.as_ref().is_some_and(|done| done.covers(&record)) {
+                self.run.journal.ledger().replace(&record, 0);
+                continue;
+            }
+            self.done = None;
+
+            let is_planned = self
+                .planned_end
+                .as_ref()
+                .is_some_and(|end| end.covers(&record));
+            if !is_planned && (self.planned_end.is_some() || self.plan_done.is_some()) {
+                self.lane.send(std::mem::take(&mut checked)).await?;
+                self.pass()?;
+                self.wait_for_plan().await?;
+            }
+
+            if error.is_none() && self.run.outputs.target.check(&mut record).is_ok() {
+                checked.push(record);
+                continue;
+            }
+            if record.is_blank() || (is_planned && self.has_file(&record).await?) {
+                self.run.journal.ledger().replace(&record, 0);
+                continue;
+            }
+            // The records before the rejected one do not wait for it, unless their batch would store a checkpoint inside the record.
+            let waits =
+                |earlier: &UserRecord| self.run.stores_ends() && earlier.is_followed_by(&record);
+            let waiting = checked.split_off(checked.partition_point(|earlier| !waits(earlier)));
+            self.lane
+                .send(std::mem::replace(&mut checked, waiting))
+                .await?;
+            let rejected = Decoded { record, error };
+            let stage = self.run.stage_at_target();
+            checked.extend(hold(&self.run, self.place, rejected, stage, refresh).await?);
+            refresh = Refresh::NotNeeded;
+        }
+        self.lane.send(checked).await
+    }
+
+    /// Corrects [`UserRecord::kept_before`] in the pieces that a transformation has made of `record`.
+    pub(crate) fn renumber(&mut self, record: &UserRecord, pieces: &mut [Decoded]) {
+        if self.dropped.sequence_number != record.sequence_number {
+            self.dropped = DroppedParts {
+                sequence_number: record.sequence_number.clone(),
+                count: 0,
+            };
+        }
+        self.dropped.count += u32::from(pieces.is_empty());
+        for piece in pieces {
+            piece.record.kept_before = record.kept_before.saturating_sub(self.dropped.count);
+        }
+    }
+
+    /// See [`anabranch_pipes_records::Target::has_file`].
+    async fn has_file(&self, record: &UserRecord) -> Result<bool, Stop> {
+        let Some(files) = &self.planned_files else {
+            return Ok(false);
+        };
+        let run = &self.run;
+        let batch = Batch::of_files(&run.source, std::slice::from_ref(record), files);
+        let mut backoff = RETRY_BACKOFF;
+        loop {
+            let asking = run.outputs.target.has_file(&batch);
+            match within(run.capabilities.timeout, asking).await {
+                Ok(has_file) => {
+                    run.report.clear(self.place);
+                    return Ok(has_file);
+                }
+                Err(error) => run.outage(self.place, &error, &mut backoff).await?,
+            }
+        }
+    }
+
+    pub(crate) async fn signal(&mut self, signal: Signal) -> Result<(), Stop> {
+        self.pass()?;
+        if matches!(signal, Signal::End(_)) {
+            self.wait_for_plan().await?;
+        }
+        self.lane.signal(signal)
+    }
+
+    /// Tells the lane that the shard has no more records in the batch of the last worker.
+    fn pass(&mut self) -> Result<(), Stop> {
+        match self.planned_end.take() {
+            Some(_) => self.lane.signal(Signal::Passed(self.shard.clone())),
+            None => Ok(()),
+        }
+    }
+
+    async fn wait_for_plan(&mut self) -> Result<(), Stop> {
+        match self.plan_done.take() {
+            Some(done) => self.run.tasks.unless_stopped(done.cancelled()).await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Waits until a rejected record passes the check of the target, and returns it. Returns `None` if it was dead-lettered instead.
+pub(crate) async fn hold(
+    run: &Run,
+    place: Place,
+    Decoded { mut record, error }: Decoded,
+    stage: Stage,
+    mut refresh: Refresh,
+) -> Result<Option<UserRecord>, Stop> {
+    let target = &run.outputs.target;
+    let mut part = Part::new(Vec::new());
+    let mut backoff = RETRY_BACKOFF;
+    let reason = loop {
+        let needs_refresh = std::mem::replace(&mut refresh, Refresh::Needed) == Refresh::Needed;
+        if needs_refresh
+            && error.is_none()
+            && !run.report.is_skipped(&record.sequence_number)
+            && let Err(error) = within(run.capabilities.timeout, target.refresh()).await
+        {
+            run.outage_at(place, record_id(&record), &error, &mut backoff)
+                .await?;
+            continue;
+        }
+
+        let checked = error.clone().map_or_else(|| target.check(&mut record), Err);
+        let Err(reason) = checked else {
+            run.report.clear(place);
+            return Ok(Some(record));
+        };
+
+        let policy = run.policy();
+        let rejections = policy.count_rejection(part.verdict.rejections);
+        part.verdict.rejections = rejections;
+        part.verdict.reason = reason.into();
+        if policy.is_exhausted(rejections) || run.report.is_skipped(&record.sequence_number) {
+            break FailureCondition::RetryAttemptsExhausted;
+        }
+        if policy.is_expired(rejections, run.age(&record)) {
+            break FailureCondition::RecordAgeExceeded;
+        }
+        run.blocked(place, record_id(&record), &part.verdict.reason);
+        run.pause(&mut backoff).await?;
+    };
+
+    part.records.push(record);
+    let stage = Stage {
+        is_decoded: error.is_none(),
+        ..stage
+    };
+    run.dead_letter(place, &part, reason, stage).await?;
+    Ok(None)
+}

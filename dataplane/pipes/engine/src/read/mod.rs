@@ -1,0 +1,5 @@
+//! Reads the shards of a stream, and notices records that are gone.
+
+pub(crate) mod earlier_discards;
+pub(crate) mod expiry;
+pub(crate) mod shard_task;

@@ -31,8 +31,8 @@ pub struct DesiredPipe {
     pub stream: String,
     /// Set if the pipe is a mirror.
     pub source: Option<PipeSource>,
-    /// `TrimHorizon`, `Latest`, an RFC 3339 time or a sequence number.
-    pub from: String,
+    /// `TrimHorizon`, `Latest`, an RFC 3339 time or a sequence number. `None` keeps the position of a pipe that has run.
+    pub from: Option<String>,
     /// When the object was created, in milliseconds since 1970, if its catalog knows that.
     pub created_at: Option<i64>,
     /// When `from` became `Latest`, in milliseconds since 1970, if the catalog knows that.
@@ -131,7 +131,11 @@ impl DesiredPipe {
         check(!name.is_empty(), "metadata.name", "the object needs a name")?;
         check(name.len() <= 52, "metadata.name", refusal::PIPE_NAME)?;
         let stream = stream(spec)?;
-        check(is_position(&spec.from), "spec.from", refusal::PIPE_FROM)?;
+        check(
+            spec.from.as_deref().is_none_or(is_position),
+            "spec.from",
+            refusal::PIPE_FROM,
+        )?;
         check_on_failure(spec)?;
         let on_failure = spec.on_failure.as_ref();
         let target = target(spec.to.clone())?;
@@ -390,6 +394,19 @@ fn is_position(text: &str) -> bool {
     let is_number =
         (21..=60).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
     matches!(text, "TrimHorizon" | "Latest") || is_number || text.parse::<jiff::Timestamp>().is_ok()
+}
+
+/// Whether a reset to `position` would pass records that have yet to arrive. `now` is in milliseconds since 1970.
+pub fn is_in_future(position: &str, now: i64) -> bool {
+    let time = position.parse::<jiff::Timestamp>();
+    time.is_ok_and(|time| is_future_time(time.as_millisecond(), now))
+}
+
+/// Like [`is_in_future`], for a time in milliseconds since 1970.
+pub fn is_future_time(time: i64, now: i64) -> bool {
+    // A user who writes the present time has it from another clock.
+    const TOLERANCE_MILLIS: i64 = 2_000;
+    time > now.saturating_add(TOLERANCE_MILLIS)
 }
 
 fn target(to: PipeTarget) -> Result<Target, InvalidSpec> {
@@ -720,7 +737,7 @@ mod tests {
     fn the_defaults_are_those_of_aws_lambda() {
         let spec = json!({ "stream": "s", "to": { "function": {} } });
         let pipe = parse(&spec).expect("valid");
-        assert_eq!(pipe.from, "TrimHorizon");
+        assert_eq!(pipe.from, None);
         assert_eq!(
             (pipe.batch.records_max, pipe.batch.bytes_max),
             (100, 6 << 20)

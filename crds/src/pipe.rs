@@ -108,15 +108,17 @@ pub struct PipeSpec {
     pub source: Option<PipeSource>,
 
     /// Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
-    /// `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. A change resets the pipe to the new position.
+    /// `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. Another value resets the pipe to the new position,
+    /// unless that is in the future. Without a value, a new pipe starts at `TrimHorizon`, and an existing one keeps its position.
     #[serde(
-        default = "PipeSpec::default_from",
+        default,
+        skip_serializing_if = "Option::is_none",
         deserialize_with = "crate::spelling::position"
     )]
     #[schemars(length(max = 64))]
     #[x_kube(validation = crate::spelling::position_rule()
         .message(refusal::PIPE_FROM))]
-    pub from: String,
+    pub from: Option<String>,
 
     /// Whether the pipe is paused. It keeps its position.
     #[serde(default)]
@@ -205,10 +207,6 @@ impl PipeSpec {
     /// The function that the pipe calls: its target, or its transformation.
     pub fn function(&self) -> Option<&FunctionTarget> {
         self.to.function.as_ref().or(self.transform.as_ref())
-    }
-
-    fn default_from() -> String {
-        "TrimHorizon".to_owned()
     }
 
     fn default_parallelism() -> u32 {

@@ -215,6 +215,8 @@ pub const EXTERNAL_ID_NEEDS_ROLE: &str =
 /// `Pipe.spec.to.stream.create`.
 pub const CREATE_NEEDS_SOURCE: &str =
     "only a pipe with source creates its stream: remove to.stream.create";
+/// A reset of a pipe or of an application.
+pub const RESET_TO_FUTURE: &str = "the time is in the future, so the reset would pass records that have yet to arrive: choose an earlier time, or Latest";
 /// `Pipe.spec.from`.
 pub const PIPE_FROM: &str = "from must be TrimHorizon, Latest, a time with Z or an offset such as 2026-01-31T12:00:00Z, a date, or a sequence number. For a time ago, use `anabranch pipe move`";
 /// `Pipe.spec.parallelism`.

@@ -152,8 +152,8 @@ pub(crate) fn optional_size<'de, D: Deserializer<'de>>(
     Ok(quantity::optional_text(from)?.map(stored_size))
 }
 
-pub(crate) fn position<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    String::deserialize(from).map(stored_position)
+pub(crate) fn position<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::<String>::deserialize(from)?.map(stored_position))
 }
 
 #[cfg(test)]

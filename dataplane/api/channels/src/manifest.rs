@@ -46,7 +46,7 @@ impl Manifest<'_> {
         let spec = PipeSpec {
             stream: self.stream.to_owned(),
             source: None,
-            from: "Latest".to_owned(),
+            from: Some("Latest".to_owned()),
             paused: false,
             standby: false,
             decode: has_header.then_some(Decoding::GlueSchemaRegistry),

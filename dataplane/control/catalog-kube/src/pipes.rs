@@ -329,7 +329,9 @@ fn latest_applied_at(pipe: &Pipe) -> Option<i64> {
         owner.fields_v1.as_ref()?.0.pointer("/f:spec/f:from")?;
         Some(owner.time.as_ref()?.0.as_millisecond())
     });
-    times.min().filter(|_| pipe.spec.from == "Latest")
+    times
+        .min()
+        .filter(|_| pipe.spec.from.as_deref() == Some("Latest"))
 }
 
 /// Binary entries are left out.

@@ -167,9 +167,9 @@ async fn preview_with_secrets(
     };
 
     // New records are not waited for.
-    let start = match pipe.from.as_str() {
-        "Latest" => Position::TrimHorizon,
-        from => parse_start(from)?,
+    let start = match pipe.from.as_deref() {
+        None | Some("Latest") => Position::TrimHorizon,
+        Some(from) => parse_start(from)?,
     };
     let known = list_shards(control, &pipe.stream).await.map_err(problem)?;
     let mut left = count;
@@ -211,7 +211,8 @@ async fn stored_positions(
 ) -> BTreeMap<String, StoredPosition> {
     let lease = state.entry(&format!("{LEASES}{}", pipe.name)).await;
     // Another `from` moves the pipe.
-    if !matches!(lease, Ok(Some(lease)) if lease["from"] == pipe.from) {
+    if !matches!(lease, Ok(Some(lease)) if pipe.from.as_ref().is_none_or(|from| lease["from"] == *from))
+    {
         return BTreeMap::new();
     }
     let prefix = format!("{}:", input_key(pipe, summary));

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::CallError;
+use anabranch_crds::desired_pipe::is_in_future;
+use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_pipe_api::pipe_state::{HEALTH, PipeEntries, PipeLease, SHARES};
 use anabranch_pipes_targets::Environment;
 use anabranch_wire::versioned_json::Unreadable;
@@ -634,7 +636,18 @@ impl Worker {
         // Records have the time of the server, and the clock of this machine may be wrong.
         let at_server = self.state.store.now();
         let latest = asked_at.map_or(at_server, |time| time.min(at_server));
-        let lease = next_lease(&self.id, &pipe.from, latest, before, now);
+        let from = pipe.from.as_deref();
+        // Kubernetes cannot reject a reset to the future. The lease notes the value, so that it does not apply when its time comes.
+        let rejected_from = from.filter(|from| {
+            before.is_some_and(|before| before.from != *from) && is_in_future(from, at_server)
+        });
+        let lease = match rejected_from {
+            Some(from) => PipeLease {
+                from: from.to_owned(),
+                ..next_lease(&self.id, None, latest, before, now)
+            },
+            None => next_lease(&self.id, from, latest, before, now),
+        };
 
         let is_paused = pipe.is_paused || state.paused.contains(name);
         let held = self.held.get(name).filter(|_| !is_paused);
@@ -662,6 +675,10 @@ impl Worker {
         report.resume_mirror(pipe, lease.generation, state.health.get(name));
         if pipe.may_replace(uid) {
             report.warning(name, UNKNOWN_SCOPE);
+        }
+        if rejected_from.is_some() {
+            let what = format!("the pipe has kept its position despite `from`: {RESET_TO_FUTURE}");
+            report.warning(name, &what);
         }
 
         let takeover = Takeover {

@@ -14,6 +14,8 @@ use anabranch_consumers::{
     Application, Kind, Lease, RESET_ATTRIBUTE, STREAM_ATTRIBUTE, applications, leases,
     select_stream,
 };
+use anabranch_crds::desired_pipe::is_future_time;
+use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::lineage::ShardFilter;
 use anabranch_domain::{SequenceNumber, Timestamp};
@@ -67,6 +69,15 @@ pub(super) async fn reset(
     input: ResetConsumerInput,
 ) -> Result<Value, ApiError> {
     let name = &input.consumer_name;
+    if let Position::Timestamp(time) = input.position
+        && is_future_time(
+            time.try_into().unwrap_or(i64::MAX),
+            services.now().as_millis().cast_signed(),
+        )
+    {
+        let message = format!("Consumer {name} stays where it is: {RESET_TO_FUTURE}.");
+        return Err(invalid_argument(message));
+    }
     let snapshot = services.snapshot();
     let leases = leases(&snapshot, &*services.states)
         .await

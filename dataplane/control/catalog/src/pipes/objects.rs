@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anabranch_crds::desired_pipe::is_in_future;
 use anabranch_crds::labels::RUNTIME_API_PORT;
+use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_crds::{DesiredPipe, Pipe, Secrets, pipe_loops};
 
 use super::PipeCatalogError::{self, NotFound, Rejected};
@@ -185,6 +187,13 @@ impl Objects {
         };
         // The outer option says whether the pipe exists, and the inner one whether its manifest is readable.
         let old = before.map(|stored| stored.manifest.as_ref().ok());
+        let resets_to_future = |from: &String| {
+            let is_new = |old: &Pipe| old.spec.from.as_ref() != Some(from);
+            old.flatten().is_some_and(is_new) && is_in_future(from, context.now)
+        };
+        if desired.from.as_ref().is_some_and(resets_to_future) {
+            return Err(format!("spec.from: {RESET_TO_FUTURE}"));
+        }
         let mut port = None;
         if desired.function().is_some_and(|it| it.port.is_none()) {
             let wanted = port_annotation(&pipe).or(old.flatten().and_then(port_annotation));
@@ -200,7 +209,7 @@ impl Objects {
         let stored = StoredPipe {
             uid: before.map_or_else(new_uid, |it| it.uid.clone()),
             generation: before.map_or(0, |it| it.generation) + i64::from(!has_same_spec),
-            latest_at: (desired.from == "Latest")
+            latest_at: (desired.from.as_deref() == Some("Latest"))
                 .then(|| before.and_then(|it| it.latest_at).unwrap_or(context.now)),
             manifest: Ok(pipe),
         };

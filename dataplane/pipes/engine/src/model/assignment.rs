@@ -184,16 +184,18 @@ pub(crate) fn assign(
     changes
 }
 
-/// The lease with which `me` runs a pipe whose manifest says `from`. `latest` is the moment that `Latest` stands for. It and `now`
-/// are in milliseconds since 1970.
+/// The lease with which `me` runs a pipe whose manifest says `from`. Without `from`, the pipe keeps its position. `latest` is the
+/// moment that `Latest` stands for. It and `now` are in milliseconds since 1970.
 pub(crate) fn next_lease(
     me: &str,
-    from: &str,
+    from: Option<&str>,
     latest: i64,
     before: Option<&PipeLease>,
     now: i64,
 ) -> PipeLease {
     let owner = Some(me.to_owned());
+    let last_from = before.map(|before| before.from.as_str());
+    let from = from.or(last_from).unwrap_or("TrimHorizon");
     match before {
         Some(before) if before.from == from => PipeLease {
             owner,
@@ -296,6 +298,19 @@ mod tests {
     }
 
     #[test]
+    fn only_another_start_resets_a_pipe() {
+        let first = next_lease("a", Some("Latest"), 5_000, None, 7);
+        let mut lease = first.clone();
+        for from in [None, Some("Latest"), None] {
+            lease = next_lease("a", from, 9_000, Some(&lease), 9);
+            assert_eq!((&lease.start, lease.generation), (&first.start, 7));
+        }
+        let reset = next_lease("a", Some("TrimHorizon"), 9_000, Some(&lease), 9);
+        assert_eq!((reset.start.as_str(), reset.generation), ("TrimHorizon", 8));
+        assert_eq!(next_lease("a", None, 9_000, None, 9).start, "TrimHorizon");
+    }
+
+    #[test]
     fn pipes_are_spread_and_only_those_of_a_lost_worker_move() {
         let pipes = names("pipe", 2000);
         let mut workers = names("worker", 4);
@@ -337,7 +352,10 @@ mod tests {
 
     #[test]
     fn a_worker_of_another_group_keeps_its_pipe_until_it_is_lost() {
-        let leases = BTreeMap::from([("p".to_owned(), next_lease("old", "Latest", 0, None, 0))]);
+        let leases = BTreeMap::from([(
+            "p".to_owned(),
+            next_lease("old", Some("Latest"), 0, None, 0),
+        )]);
         let mut liveness = Liveness::default();
         let mut look = |heartbeat: u32, seconds: u64| {
             let heartbeats = [

@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn new_shards_go_to_the_worker_with_the_fewest_and_no_shard_moves() {
-        let lease = next_lease("a", "TrimHorizon", 0, None, 0);
+        let lease = next_lease("a", Some("TrimHorizon"), 0, None, 0);
         let workers = ["a", "b", "c"].map(str::to_owned).into();
         let mut layout = Layout::new(&lease, 0, workers).expect("several workers");
         let mut listed: Vec<_> = (0..4).map(|number| shard(number, None)).collect();
@@ -307,7 +307,7 @@ mod tests {
         }
         assert!(layout.is_newer_than(&listed[..7]) && !layout.is_newer_than(&listed[1..]));
         assert!(layout.belongs_to(&lease));
-        assert!(!layout.belongs_to(&next_lease("a", "TrimHorizon", 0, Some(&lease), 0)));
+        assert!(!layout.belongs_to(&next_lease("a", Some("TrimHorizon"), 0, Some(&lease), 0)));
     }
 
     #[test]

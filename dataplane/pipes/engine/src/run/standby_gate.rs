@@ -24,15 +24,15 @@ impl StandbyGate {
         self.0.send_replace(Some(Instant::now()));
     }
 
-    pub(super) fn open_until_next_report(&self) {
+    pub(crate) fn open_until_next_report(&self) {
         self.0.send_replace(Some(Instant::now() + OPEN_FOR));
     }
 
-    pub(super) fn leave_open(&self) {
+    pub(crate) fn leave_open(&self) {
         self.0.send_replace(None);
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         let closes_at = *self.0.borrow();
         closes_at.is_some_and(|time| time <= Instant::now())
     }

@@ -318,8 +318,8 @@ fn no_worker_of_a_pipe_writes_after_its_lease_has_changed() {
     for share in [None, Some(0), Some(1)] {
         in_paused_time(1, async {
             let world = World::new(Scenario::of(1));
-            let lease = next_lease("w", "TrimHorizon", 0, None, 0);
-            let later = next_lease("other", "TrimHorizon", 0, Some(&lease), 0);
+            let lease = next_lease("w", Some("TrimHorizon"), 0, None, 0);
+            let later = next_lease("other", Some("TrimHorizon"), 0, Some(&lease), 0);
             world
                 .facts()
                 .state

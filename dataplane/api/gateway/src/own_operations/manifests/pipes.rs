@@ -124,10 +124,11 @@ impl<'a> Pipes<'a> {
 fn reset_warning(object: &ObjectName, before: &Preview, after: &Preview) -> Option<String> {
     let start = |pipes: &Preview| {
         let pipe = pipes.pipes.iter().find(|it| it.name == object.name)?;
-        Some(pipe.manifest.as_ref()?.spec.from.clone())
+        pipe.manifest.as_ref()?.spec.from.clone()
     };
     let from = start(after)?;
-    if object.kind != Kind::Pipe || start(before)? == from {
+    let existed = before.pipes.iter().any(|it| it.name == object.name);
+    if object.kind != Kind::Pipe || !existed || start(before).as_ref() == Some(&from) {
         return None;
     }
     let consequence = match from.as_str() {
@@ -135,8 +136,12 @@ fn reset_warning(object: &ObjectName, before: &Preview, after: &Preview) -> Opti
         "TrimHorizon" => "All records of the stream are processed again.",
         _ => "Earlier records are skipped, and later ones are processed, also if they were before.",
     };
+    let exception = match start(before) {
+        Some(_) => "",
+        None => ", unless it has started there",
+    };
     Some(format!(
-        "The new start (spec.from) resets the pipe to {from}. {consequence}"
+        "The new start (spec.from) resets the pipe to {from}{exception}. {consequence}"
     ))
 }
 

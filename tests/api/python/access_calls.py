@@ -30,6 +30,7 @@ FOR_EVERY_CALLER |= {"anabranch:ApplyManifests", "anabranch:DeleteManifests", "a
 ACTIONS = {
     "anabranch:CheckRecord": "kinesis:GetRecords",
     "anabranch:DescribePositions": "kinesis:ListStreamConsumers",
+    "anabranch:DescribePurge": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeReplay": "anabranch:UpdatePipe",
     "anabranch:DescribeShardStatus": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeStreamHistory": "kinesis:DescribeStreamSummary",

@@ -102,6 +102,8 @@ impl Operation {
     pub const SEARCH_RECORDS: Self = Self::own("SearchRecords");
     /// Removes the records of a stream.
     pub const PURGE_STREAM: Self = Self::own("PurgeStream");
+    /// Returns up to which time the records of a stream are purged.
+    pub const DESCRIBE_PURGE: Self = Self::own("DescribePurge");
 
     const fn own(name: &'static str) -> Self {
         Self { name, is_own: true }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use anabranch_consumers::{
-    ConsumerLag, Kind, MirrorLag, POSITIONS_AGE_MAX_MILLIS, Roles, WaitingLetters,
+    ConsumerLag, Kind, MirrorLag, POSITIONS_AGE_MAX_MILLIS, Retention, Roles, WaitingLetters,
 };
 use anabranch_domain::Timestamp;
 use anabranch_pipe_api::dead_letters::Handled;
@@ -60,7 +60,7 @@ fn rejections(health: &StoredPipeHealth) -> Option<String> {
 fn dead_letters(
     health: &StoredPipeHealth,
     handled: Option<&Handled>,
-    retention: impl Fn(&str) -> Option<Duration>,
+    retention: impl Fn(&str) -> Option<Retention>,
     now: Timestamp,
 ) -> Option<DeadLetterSummary> {
     let stored = health.dead_letters.as_ref();
@@ -88,11 +88,11 @@ fn batch_due_in_seconds(health: &StoredPipeHealth, lag: Option<Lag>) -> Option<u
 }
 
 /// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/`, `pipe-role/`,
-/// `source-consumers/`, `totals/` and `worker/`. `retention` gives the retention period of a stream.
+/// `source-consumers/`, `totals/` and `worker/`. `retention` gives that of a stream.
 pub fn pipes(
     entries: &PipeEntries,
     lags: &[ConsumerLag],
-    retention: impl Fn(&str) -> Option<Duration>,
+    retention: impl Fn(&str) -> Option<Retention>,
     now: Timestamp,
 ) -> Vec<Pipe> {
     let workers = entries.iter().filter_map(|(key, last_seen)| {
@@ -348,6 +348,15 @@ mod tests {
 
     use super::*;
 
+    /// At the time 1,000 s.
+    fn kept_for(seconds: u64) -> Retention {
+        let period = Duration::from_secs(seconds);
+        Retention {
+            period,
+            removed_before: Timestamp::from_secs(1_000).minus(period),
+        }
+    }
+
     #[test]
     fn the_fate_of_rejected_records_follows_the_totals() {
         let fate = |dead_lettered: u64, discarded: u64| {
@@ -391,7 +400,7 @@ mod tests {
                     json!({ "before": before, "ids": [] }),
                 ),
             ]);
-            let retention = |_: &str| Some(Duration::from_secs(retention));
+            let retention = |_: &str| Some(kept_for(retention));
             let pipe = pipes(&entries, &[], retention, Timestamp::from_secs(1_000)).remove(0);
             let counted = pipe.dead_letters.and_then(|it| it.count);
             assert_eq!((counted, pipe.level), (Some(count), level));
@@ -448,7 +457,7 @@ mod tests {
             ("health/a".to_owned(), health),
             ("lease/a".to_owned(), lease),
         ]);
-        let retention = |_: &str| Some(Duration::from_secs(1_000));
+        let retention = |_: &str| Some(kept_for(1_000));
         pipes(&entries, &[], retention, Timestamp::from_secs(1_000)).remove(0)
     }
 

@@ -8,3 +8,4 @@ pub mod failover;
 pub mod failure_record;
 pub mod pipe_limits;
 pub mod pipe_state;
+pub mod purge;

@@ -36,6 +36,10 @@ const STRICTER: &[(&str, &str)] = &[
         "the start of that discard, by the clock of the server",
     ),
     (
+        "PutRecordsInput.AnabranchRequiresEncryption made up",
+        "pipes send it with the copies of encrypted records",
+    ),
+    (
         "PutRecordsInput.AnabranchWantsLeadership made up",
         "only mirrors send it",
     ),

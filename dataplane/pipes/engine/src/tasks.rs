@@ -24,6 +24,8 @@ pub(crate) enum Stop {
     Reassigned,
     /// The pipe has to read its positions again.
     Superseded,
+    /// The stream was purged, so the pipe has to drop the records that it has read.
+    Purged,
     /// The text says what to do.
     Problem(String),
 }

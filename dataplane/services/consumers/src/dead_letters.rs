@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
-use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_pipe_api::dead_letters::Handled;
 use anabranch_pipe_api::pipe_state::{
     HEALTH, PipeEntries, StoredDeadLetters, StoredDiscards, StoredPipeHealth,
@@ -20,19 +20,39 @@ pub struct WaitingLetters {
     pub expires_in: Option<Duration>,
 }
 
+/// Which records a stream still has.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    pub period: Duration,
+    /// Records that arrived earlier are gone. After a purge, this is less than `period` ago.
+    pub removed_before: Timestamp,
+}
+
+impl Retention {
+    pub fn of(stream: &Stream, now: Timestamp) -> Self {
+        Self {
+            period: Duration::from_hours(stream.retention_hours.into()),
+            removed_before: stream.removed_before(now),
+        }
+    }
+}
+
 impl WaitingLetters {
-    /// `None` if the pipe keeps no dead letters. `retention` gives the retention period of a stream, if the stream exists.
+    /// `None` if the pipe keeps no dead letters. `retention` gives that of a stream, if the stream exists.
     pub fn of(
         health: &StoredPipeHealth,
         handled: &Handled,
-        retention: impl Fn(&str) -> Option<Duration>,
+        retention: impl Fn(&str) -> Option<Retention>,
         now: Timestamp,
     ) -> Option<Self> {
         let stored = health.dead_letters.as_ref();
         let stored =
-            stored.map(|it| Self::in_destination(it, handled.without_discards(), retention, now));
+            stored.map(|it| Self::in_destination(it, handled.without_discards(), &retention, now));
         let discards = health.discards.as_ref();
-        let discards = discards.map(|it| Self::of_discards(it, &handled.of_discards(), now));
+        // The stream of a mirror is its target.
+        let source = retention(&health.stream).filter(|_| health.mirror.is_none());
+        let discards =
+            discards.map(|it| Self::of_discards(it, &handled.of_discards(), source, now));
         stored
             .into_iter()
             .chain(discards)
@@ -47,11 +67,19 @@ impl WaitingLetters {
             })
     }
 
-    fn of_discards(stored: &StoredDiscards, handled: &Handled, now: Timestamp) -> Self {
+    fn of_discards(
+        stored: &StoredDiscards,
+        handled: &Handled,
+        source: Option<Retention>,
+        now: Timestamp,
+    ) -> Self {
+        // A purged record counts like one whose expiry has come.
+        let expired_until = source.map_or(now, |it| it.removed_before.plus(it.period));
+        let expired_until = expired_until.as_millis().cast_signed();
         let now = now.as_millis().cast_signed();
         let count = stored.counts.without(handled, 0);
         // A paused pipe does not count again.
-        if count == 0 || stored.last_expiry.is_some_and(|last| last < now) {
+        if count == 0 || stored.last_expiry.is_some_and(|last| last < expired_until) {
             return Self::default();
         }
         let left = |first: i64| Duration::from_millis(first.max(now).abs_diff(now));
@@ -65,7 +93,7 @@ impl WaitingLetters {
     fn in_destination(
         stored: &StoredDeadLetters,
         mut handled: Handled,
-        retention: impl Fn(&str) -> Option<Duration>,
+        retention: impl Fn(&str) -> Option<Retention>,
         now: Timestamp,
     ) -> Self {
         let mut expires_in = None;
@@ -73,8 +101,8 @@ impl WaitingLetters {
             let Some(retention) = retention(stream) else {
                 return Self::default();
             };
-            let horizon = now.minus(retention).as_millis().cast_signed();
-            handled.expire_before(horizon);
+            let horizon = now.minus(retention.period).as_millis().cast_signed();
+            handled.expire_before(retention.removed_before.as_millis().cast_signed());
             let oldest = stored
                 .written
                 .oldest_without(&handled, stored.counted_since);
@@ -94,10 +122,7 @@ impl WaitingLetters {
         snapshot: &Snapshot,
         now: Timestamp,
     ) -> Vec<(&'a str, Self)> {
-        let retention = |name: &str| {
-            let stream = snapshot.streams.get(name)?;
-            Some(Duration::from_hours(stream.retention_hours.into()))
-        };
+        let retention = |name: &str| Some(Retention::of(snapshot.streams.get(name)?, now));
         let pipes = entries.iter().filter_map(|(key, value)| {
             let pipe = key.strip_prefix(HEALTH)?;
             let health = decode(key, value).ok()?;

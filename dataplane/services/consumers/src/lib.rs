@@ -29,7 +29,7 @@ mod site_metrics;
 pub use anabranch_wire::lease::Lease;
 pub use application::{Application, Kind, applications};
 pub use cache::LagCache;
-pub use dead_letters::WaitingLetters;
+pub use dead_letters::{Retention, WaitingLetters};
 pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
 pub use lease::{
     Checkpoint, LIST_LEASES, LeaseKey, ListedLease, RESET_ATTRIBUTE, STORE_POSITIONS,

@@ -25,10 +25,7 @@ pub(crate) async fn execute(
     let arn = input.stream_arn.as_deref();
     let stream = addressing::serving_stream(&snapshot, name, arn)?;
     let dry_run = input.dry_run;
-    if input.requires_encryption == Some(true) && stream.encryption.is_none() {
-        let message = format!("Stream {} is not encrypted yet.", stream.name);
-        return Err(ApiError::new(ErrorKind::InvalidArgumentException, message));
-    }
+    put::check_encryption(&stream, input.requires_encryption)?;
     let record = validate(services, account, &stream, input)?;
     let encryption_key = put::key_for_records(services, &stream, 1, dry_run)?;
     put::refuse_dry_run(Action::PutRecord, dry_run)?;

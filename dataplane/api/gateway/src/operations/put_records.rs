@@ -29,6 +29,7 @@ pub(crate) async fn execute(
     let stream = addressing::serving_stream(&snapshot, name, arn)?;
     let dry_run = input.dry_run;
     let wants_leadership = input.wants_leadership == Some(true);
+    put::check_encryption(&stream, input.requires_encryption)?;
     let records = validate(services, &stream, input)?;
     let encryption_key = put::key_for_records(services, &stream, records.len(), dry_run)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;

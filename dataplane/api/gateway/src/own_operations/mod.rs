@@ -26,6 +26,7 @@ use anabranch_pipe_api::dead_letters::{
 };
 use anabranch_pipe_api::failover::{DescribePositionsInput, FailOverInput, StorePositionsInput};
 use anabranch_pipe_api::pipe_state::UpdatePipeInput;
+use anabranch_pipe_api::purge::DescribePurgeInput;
 use anabranch_status::SearchInput;
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::{Action, ApiError, ErrorKind, own_limits};
@@ -127,6 +128,11 @@ operations! {
         input: parse::<DescribePositionsInput>(body),
         needs: call.on_stream(Audit::Never, Action::ListStreamConsumers, &input.stream_name),
         run: output(&failover::describe_positions(services, &input).await?),
+    }
+    DescribePurge: Reads {
+        input: parse::<DescribePurgeInput>(body),
+        needs: call.on_stream(Audit::Never, Action::DescribeStreamSummary, &input.stream_name),
+        run: output(&purge::describe(services, &input)?),
     }
     DescribeReplay: Reads {
         input: parse::<DescribeReplayInput>(body),

@@ -1,9 +1,9 @@
 //! What pipes do, and how users control them: `ListPipes` and `UpdatePipe`. Their workers keep leases and positions with
 //! `ListPipeState` and `WritePipeState`.
 
-use std::time::Duration;
-
-use anabranch_consumers::{ConsumerLag, Roles};
+use anabranch_consumers::{ConsumerLag, Retention, Roles};
+use anabranch_crds::desired_pipe::is_in_future;
+use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_pipe_api::failover::PositionKind;
 use anabranch_pipe_api::pipe_state::{
@@ -87,6 +87,12 @@ pub(super) async fn update(
     if let Some(stream) = stream.filter(|_| input.start.is_some() || input.skip_record.is_some()) {
         refuse_on_standby(services, PositionKind::Pipe, stream, &input.pipe_name).await?;
     }
+    let now = services.now().as_millis().cast_signed();
+    if (input.start.as_ref()).is_some_and(|start| is_in_future(start, now)) {
+        let name = &input.pipe_name;
+        let message = format!("Pipe {name} stays where it is: {RESET_TO_FUTURE}.");
+        return Err(invalid_argument(message));
+    }
     send_to_state(services, UPDATE_PIPE, body.clone()).await
 }
 
@@ -153,11 +159,9 @@ pub(super) async fn of_reports(
     lags: &[ConsumerLag],
 ) -> Result<Vec<Pipe>, ApiError> {
     let snapshot = services.snapshot();
-    let retention = |name: &str| {
-        let stream = snapshot.streams.get(name)?;
-        Some(Duration::from_hours(stream.retention_hours.into()))
-    };
-    let mut reported = anabranch_status::pipes(entries, lags, retention, services.now());
+    let now = services.now();
+    let retention = |name: &str| Some(Retention::of(snapshot.streams.get(name)?, now));
+    let mut reported = anabranch_status::pipes(entries, lags, retention, now);
     for pipe in &mut reported {
         warn_of_missing_stream(pipe, |name| snapshot.streams.contains_key(name));
         if let Some(mirror) = &mut pipe.mirror {

@@ -1,6 +1,6 @@
 //! `PurgeStream`: removes all or the older records of a stream, and keeps its shards and its consumers (ADR 49). An operation of Anabranch.
 //!
-//! Notes the end of each open shard in the catalog, and waits until the shards begin there.
+//! Notes the end of each open shard in the catalog, and waits until the shards begin there. `DescribePurge` tells pipes of it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use anabranch_domain::catalog::{
     Purge, PurgeEnd, PurgeStream, Shard, ShardStatus, Stream, StreamStatus,
 };
 use anabranch_domain::{ShardId, ShardPhase, Timestamp};
+use anabranch_pipe_api::purge::{DescribePurgeInput, DescribePurgeOutput, PURGE_NOTICE};
 use anabranch_shard_api::ReadFrom;
 use anabranch_wire::{ApiError, ErrorKind};
 use futures_util::future::BoxFuture;
@@ -67,7 +68,23 @@ pub(super) async fn purge(services: &Services, input: &PurgeInput) -> Result<Val
         ApiError::new(ErrorKind::ServiceUnavailable, text)
     })?;
     services.size_limits.note_purge(stream);
+    sleep(PURGE_NOTICE).await;
     Ok(json!({}))
+}
+
+pub(super) fn describe(
+    services: &Services,
+    input: &DescribePurgeInput,
+) -> Result<DescribePurgeOutput, ApiError> {
+    let snapshot = services.snapshot();
+    let stream = find_stream(&snapshot, &input.stream_name)?;
+    Ok(DescribePurgeOutput {
+        purged_before: stream.purged_before().as_millis().cast_signed(),
+        removed_before: stream
+            .removed_before(services.now())
+            .as_millis()
+            .cast_signed(),
+    })
 }
 
 /// The purge of what `stream` has acknowledged so far, or of its part that arrived `before` a time.

@@ -147,6 +147,15 @@ fn encryption_key(
     }
 }
 
+/// A pipe that copies encrypted records asks for this check, because its gateway may not know of the encryption yet.
+pub(crate) fn check_encryption(stream: &Stream, is_required: Option<bool>) -> Result<(), ApiError> {
+    if is_required == Some(true) && stream.encryption.is_none() {
+        let message = format!("Stream {} is not encrypted yet.", stream.name);
+        return Err(ApiError::new(ErrorKind::KMSInvalidStateException, message));
+    }
+    Ok(())
+}
+
 /// Like [`encryption_key`]. Without the key, the `records` count as failed, unless the put is a dry run.
 pub(crate) fn key_for_records(
     services: &Services,

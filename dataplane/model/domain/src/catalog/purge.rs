@@ -136,7 +136,7 @@ impl Purge {
         })
     }
 
-    fn last_arrival(&self) -> Timestamp {
+    pub(super) fn last_arrival(&self) -> Timestamp {
         (self.last_arrival).unwrap_or_else(|| self.time.plus(CLOCK_SKEW_MAX))
     }
 

@@ -261,6 +261,21 @@ impl Stream {
         time.unwrap_or(Timestamp::EPOCH)
     }
 
+    /// No purged record arrived at this time or later. Each purge that removes records moves it on.
+    pub fn purged_before(&self) -> Timestamp {
+        let last = self.purge.as_ref().map(Purge::last_arrival);
+        last.filter(|time| *time > Timestamp::EPOCH)
+            .map_or(Timestamp::EPOCH, |time| time.plus(Duration::from_millis(1)))
+    }
+
+    /// Records that arrived before this time are gone: they have expired, were dropped for the maximum size, or were purged.
+    pub fn removed_before(&self, now: Timestamp) -> Timestamp {
+        let retention = Duration::from_hours(self.retention_hours.into());
+        (now.minus(retention))
+            .max(self.dropped_before())
+            .max(self.purged_before())
+    }
+
     fn last_restore(&self) -> Option<u64> {
         self.lost_shards.last().map(|it| it.restore)
     }

@@ -23,6 +23,8 @@ structure! {
         wants_leadership: Option<bool> = "AnabranchWantsLeadership": BOOLEAN_OBJECT,
         /// Not on AWS: the origin ID of the stream from which a mirror copies the records.
         copied_from: Option<i64> = "AnabranchCopiedFrom": ORIGIN_ID,
+        /// Not on AWS: the put fails unless the records would be stored encrypted.
+        requires_encryption: Option<bool> = "AnabranchRequiresEncryption": BOOLEAN_OBJECT,
     }
 }
 

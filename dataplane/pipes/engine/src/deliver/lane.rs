@@ -332,6 +332,7 @@ impl Lane {
             }
             self.store_plan(records).await?;
         }
+        self.run.check_purge().await?;
 
         let files = self.files.clone().unwrap_or_default();
         let run = Arc::clone(&self.run);

@@ -29,6 +29,7 @@ use crate::progress::journal::{Counter, Journal, Owner, STORE_INTERVAL};
 use crate::progress::ledger::Ledger;
 use crate::replay::discards;
 use crate::replay::orders::Replays;
+use crate::run::purge::PurgeWatch;
 use crate::run::services::{Outputs, Services};
 use crate::run::standby_gate::StandbyGate;
 use crate::run::{Run, within};
@@ -94,6 +95,12 @@ impl PipeTask {
                     break;
                 }
                 Stop::Reassigned => break,
+                Stop::Purged => {
+                    info!(pipe, "stream purged, reading it again");
+                    self.report.stopped(None);
+                    is_restart = true;
+                    continue;
+                }
                 Stop::Superseded => "the target has another position than expected".to_owned(),
                 Stop::Stopped => "a task has ended early".to_owned(),
                 Stop::Problem(problem) => self.report.without_secrets(&problem),
@@ -306,6 +313,9 @@ impl PipeTask {
                 self.report.starts.failed(&self.configured, &error);
                 Stop::Problem(error.to_string())
             })?;
+        let pipe = &self.configured.pipe;
+        let purge = input.services.purge(&pipe.stream).await;
+        let purge = purge.map_err(|error| read_failure(pipe, error))?;
         let capabilities = outputs.target.capabilities();
         let intake = Intake::new(&self.configured.pipe, capabilities.unit);
         Ok(Arc::new(Run {
@@ -323,6 +333,7 @@ impl PipeTask {
             delivered: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
             standby_gate: StandbyGate::default(),
+            purges: Arc::new(PurgeWatch::new(purge.purged_before)),
         }))
     }
 

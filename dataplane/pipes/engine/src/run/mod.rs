@@ -1,5 +1,6 @@
 //! A run: what the tasks of a pipe share from its start until it stops or fails.
 
+pub(crate) mod purge;
 pub(crate) mod remember;
 pub(crate) mod services;
 pub(crate) mod standby_gate;
@@ -21,6 +22,7 @@ use anabranch_pipes_records::{
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
+use self::purge::PurgeWatch;
 use self::remember::{RANGES_MAX, remember};
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{Failure, Stage};
@@ -58,6 +60,7 @@ pub(crate) struct Run {
     pub(crate) given_up: AtomicU64,
     /// Closes only for a mirror of another Anabranch.
     pub(crate) standby_gate: StandbyGate,
+    pub(crate) purges: Arc<PurgeWatch>,
 }
 
 impl Run {
@@ -144,9 +147,11 @@ impl Run {
         Duration::from_millis(u64::try_from(millis).unwrap_or(0))
     }
 
+    /// Waits before the next attempt. A record that is purged meanwhile gets none.
     pub(crate) async fn pause(&self, backoff: &mut Backoff) -> Result<(), Stop> {
         let pause = with_jitter(backoff.next_delay(), fastrand::u8(..));
-        self.tasks.unless_stopped(sleep(pause)).await
+        self.tasks.unless_stopped(sleep(pause)).await?;
+        self.check_purge().await
     }
 
     /// Awaits `sending`, and reports it if it takes long, as a batch that waits for a lock does. A function has its own timeout.
@@ -260,6 +265,7 @@ impl Run {
         reason: FailureCondition,
         stage: Stage,
     ) -> Result<(), Stop> {
+        self.check_purge().await?;
         let mut verdict = part.verdict.clone();
         verdict.reason = self.report.without_secrets(&verdict.reason);
         for records in part.records.chunk_by(|a, b| a.shard == b.shard) {

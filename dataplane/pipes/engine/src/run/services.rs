@@ -9,6 +9,7 @@ use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
 use anabranch_pipe_api::failover::{PositionReport, SourceTime, StorePositionsInput};
+use anabranch_pipe_api::purge::DescribePurgeOutput;
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::ShardStates;
 use anabranch_wire::shapes::{Shard, StreamDescriptionSummary};
@@ -80,6 +81,11 @@ pub(crate) trait Services: Debug + Send + Sync {
     ) -> Result<Arc<dyn Services>, DeliveryError>;
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
+
+    /// The times are 0 if the server does not tell them.
+    async fn purge(&self, _stream: &str) -> Result<DescribePurgeOutput, CallError> {
+        Ok(DescribePurgeOutput::default())
+    }
 
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError>;
 

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use anabranch_client::CallError;
+use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::pipe_state::DISCARDED;
 use anabranch_pipes_records::{Checkpoint, Ends, Piece, UserRecord};
 use anabranch_wire::Text;
@@ -148,6 +149,24 @@ impl StoredRange {
 }
 
 impl DiscardedRange {
+    /// How many parts of the range are left in a shard that begins with the record `oldest`. If that is within the range, each record
+    /// counts as having equally many parts.
+    pub(crate) fn count_from(&self, oldest: Option<SequenceNumber>) -> u64 {
+        let Some(oldest) = oldest.map(|number| number.ordinal()) else {
+            return 0;
+        };
+        let ordinal = |bound: &Checkpoint| {
+            let number = bound.sequence_number.parse::<SequenceNumber>();
+            number.ok().map(|number| number.ordinal())
+        };
+        let Some((first, last)) = ordinal(&self.first).zip(ordinal(&self.last)) else {
+            return self.count;
+        };
+        let records = last.saturating_sub(first) + 1;
+        let left = (last + 1).saturating_sub(oldest).min(records);
+        self.count.saturating_mul(left).div_ceil(records)
+    }
+
     /// Whether the range begins in the part `record`, or before it.
     pub(crate) fn begins_by(&self, record: &UserRecord) -> bool {
         self.first <= at(record, record.part, u32::MAX)
@@ -282,6 +301,23 @@ mod tests {
             ..next
         };
         assert!(!joins(&arrived_later, DISCARD));
+    }
+
+    #[test]
+    fn the_count_of_a_range_follows_the_start_of_its_shard() {
+        let number = |ordinal| {
+            let time = anabranch_domain::Timestamp::from_secs(1);
+            SequenceNumber::record(time, anabranch_domain::ShardId::FIRST, ordinal, time)
+        };
+        let bound = |ordinal| Checkpoint::after(Text::from(number(ordinal).to_string()));
+        let range = DiscardedRange {
+            first: bound(10),
+            last: bound(19),
+            count: 20,
+            ..open(&record(1, (5, 0, 0), Ends::Record)).range
+        };
+        let counts = [0, 10, 15, 19, 20].map(|oldest| range.count_from(Some(number(oldest))));
+        assert_eq!((counts, range.count_from(None)), ([20, 20, 10, 2, 0], 0));
     }
 
     /// This value is on disks: it never changes.

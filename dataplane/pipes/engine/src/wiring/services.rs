@@ -15,6 +15,7 @@ use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
 use anabranch_pipe_api::failover::{
     DescribePositionsInput, PositionReport, SourceTime, StorePositionsInput,
 };
+use anabranch_pipe_api::purge::{DescribePurgeInput, DescribePurgeOutput};
 use anabranch_pipes_records::{DeliveryError, Source};
 use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
 use anabranch_wire::shapes::{
@@ -173,6 +174,25 @@ impl Services for RealServices {
         let summary = output.stream_description_summary;
         remote.origins.saw_source(&summary);
         Ok(summary)
+    }
+
+    async fn purge(&self, stream: &str) -> Result<DescribePurgeOutput, CallError> {
+        let stream_name = match &self.remote {
+            None => stream,
+            Some(remote) if remote.origins.mirror_target().is_some() => remote.source.stream_name(),
+            // AWS has no purge.
+            Some(_) => return Ok(DescribePurgeOutput::default()),
+        };
+        let input = DescribePurgeInput {
+            stream_name: stream_name.to_owned(),
+        };
+        match self.control().call(Operation::DESCRIBE_PURGE, &input).await {
+            // The server is of the previous release.
+            Err(error) if error.is(ErrorKind::UnknownOperationException) => {
+                Ok(DescribePurgeOutput::default())
+            }
+            answer => answer,
+        }
     }
 
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError> {

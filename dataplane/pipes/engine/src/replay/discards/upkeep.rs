@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::CallError;
+use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::dead_letters::{Handled, time_of};
 use anabranch_pipe_api::pipe_state::StoredDiscards;
 use anabranch_wire::{ErrorKind, Text};
@@ -41,6 +42,10 @@ pub(crate) async fn keep_up(run: Arc<Run>, state: PipeState) -> Result<(), Stop>
             let totals = run.report.totals.lock();
             (totals.sum().discarded, totals.handled_before)
         };
+        if run.report.totals.lock().discarded_ranges() > 0 {
+            // The next run counts again.
+            run.check_purge().await?;
+        }
         let has_changed = checked != Some((discarded, handled_before));
         if discarded == 0 || !(has_changed || due.is_some_and(|due| Instant::now() >= due)) {
             continue;
@@ -79,7 +84,8 @@ async fn check(run: &Run, state: &PipeState) -> Result<u64, Stop> {
     let ranges = StoredRange::all(state, &pipe.name).await?;
     let summary = run.services.summary(&pipe.stream).await?;
     let stream = input_key(pipe, &summary);
-    let horizon = run.services.server_now() - retention(&summary);
+    let removed_before = run.services.purge(&pipe.stream).await?.removed_before;
+    let horizon = removed_before.max(run.services.server_now() - retention(&summary));
 
     let needs_room = ranges.len() as u64 > HANDLED_KEPT_UP_TO;
     let mut oldest = BTreeMap::new();
@@ -92,8 +98,18 @@ async fn check(run: &Run, state: &PipeState) -> Result<u64, Stop> {
         };
         let is_waiting = range.stream == stream && range.time >= handled.before;
         let is_old = range.last_arrival < horizon;
-        if is_waiting && !(is_old && has_expired(run, range, &mut oldest).await?) {
-            waiting.push(range);
+        let count = match is_waiting {
+            false => 0,
+            true if range.first_arrival >= horizon => range.count,
+            // The sequence numbers of a mirror's source need not have ordinals.
+            true if pipe.source.is_some() => range.count * u64::from(!is_old),
+            true => range.count_from(oldest_record(run, &range.shard, &mut oldest).await?),
+        };
+        if count > 0 {
+            waiting.push(DiscardedRange {
+                count,
+                ..range.clone()
+            });
         } else if is_old || needs_room {
             removed.push(key);
         }
@@ -119,32 +135,26 @@ async fn check(run: &Run, state: &PipeState) -> Result<u64, Stop> {
     Ok(left)
 }
 
-/// Whether a range that is older than the retention is gone. A server that was stopped keeps its records longer, so it is asked.
-/// `oldest` has the first record of each shard that was asked before.
-async fn has_expired(
+/// The oldest record of a shard. A server that was stopped keeps its records longer than their retention, so it is asked. `known` has
+/// the earlier answers.
+async fn oldest_record(
     run: &Run,
-    range: &DiscardedRange,
-    oldest: &mut BTreeMap<Text, Option<Text>>,
-) -> Result<bool, CallError> {
-    if run.pipe().source.is_some() {
-        return Ok(true);
+    shard: &Text,
+    known: &mut BTreeMap<Text, Option<SequenceNumber>>,
+) -> Result<Option<SequenceNumber>, CallError> {
+    if let Some(number) = known.get(shard) {
+        return Ok(*number);
     }
-    if !oldest.contains_key(&range.shard) {
-        let number = match run.services.oldest(&run.pipe().stream, &range.shard).await {
-            Err(error) if error.is(ErrorKind::ResourceNotFoundException) => None,
-            found => found?,
-        };
-        oldest.insert(
-            range.shard.clone(),
-            number.map(|it| Text::from(it.to_string())),
-        );
-    }
-    let first = oldest[&range.shard].as_ref();
-    Ok(first.is_none_or(|first| *first > range.last.sequence_number))
+    let number = match run.services.oldest(&run.pipe().stream, shard).await {
+        Err(error) if error.is(ErrorKind::ResourceNotFoundException) => None,
+        found => found?,
+    };
+    known.insert(shard.clone(), number);
+    Ok(number)
 }
 
 /// Counts the records of `waiting`. A reader of the counts subtracts the IDs in `handled`, also those that have expired.
-fn count(waiting: &[&DiscardedRange], handled: &Handled, retention: i64) -> StoredDiscards {
+fn count(waiting: &[DiscardedRange], handled: &Handled, retention: i64) -> StoredDiscards {
     let mut records = BTreeMap::<i64, u64>::new();
     for range in waiting {
         *records.entry(range.time).or_default() += range.count;
@@ -154,7 +164,7 @@ fn count(waiting: &[&DiscardedRange], handled: &Handled, retention: i64) -> Stor
         *marks.entry(time_of(id)).or_default() += 1;
     }
 
-    let has_unmarked = |range: &&&DiscardedRange| records.get(&range.time) > marks.get(&range.time);
+    let has_unmarked = |range: &&DiscardedRange| records.get(&range.time) > marks.get(&range.time);
     let unmarked = waiting.iter().filter(has_unmarked);
     let mut discards = StoredDiscards {
         first_expiry: unmarked

@@ -133,6 +133,7 @@ async fn attempt(
         delivered: AtomicU64::new(delivered),
         given_up: AtomicU64::new(rejected),
         standby_gate: StandbyGate::default(),
+        purges: Arc::clone(&live.purges),
     });
     tasks.spawn(store_periodically(Arc::clone(&run)));
 

@@ -11,6 +11,7 @@ from pipes.stand_ins import StandIn, accept, manifests, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
 from pipes.test_decoding import zstd
+from pipes.test_handled_letters import dead
 
 import pytest
 
@@ -32,14 +33,22 @@ def test_an_empty_record_is_skipped(kinesis, server, make_stream, start_pipe, po
     assert [it.split()[0] for it in delivery.tried(server, tmp_path, 6)] == ["would"] * 3
 
 
-def test_a_filter_looks_into_compressed_records_and_counts_what_it_cannot_read(kinesis, server, make_stream):
+def test_a_filter_passes_the_matching_documents_and_rejects_what_it_cannot_read(kinesis, server, make_stream):
     stream, copy = make_stream(), make_stream()
-    passing = [gzip.compress(ERROR), zlib.compress(ERROR), gzip.compress(ERROR * 2), ERROR]
-    put(kinesis, stream, b"text", gzip.compress(ERROR + INFO), b"", gzip.compress(INFO), zlib.compress(INFO), *passing)
-    apply(server, manifests({stream: {"filter": FILTER, "to": {"stream": {"name": copy}}}}))
-    assert [it["Data"] for it in read_all(kinesis, copy, SHARD, at_least=4, seconds=30)] == passing
-    assert f'anabranch_pipe_records_unreadable_total{{pipe="{stream}"}} 2' in server.metrics()
-    eventually(lambda: "the filter skipped 2 records" in anabranch(server, "status", stream), what="the note in the status")
+    unreadable = [b"text", b'{"level": "error", "value": NaN}']
+    whole = [gzip.compress(ERROR), zlib.compress(ERROR), gzip.compress(ERROR * 2), ERROR]
+    mixed = [gzip.compress(ERROR + INFO), b"\n".join([ERROR, INFO, ERROR, b""])]
+    put(kinesis, stream, *unreadable, b"", gzip.compress(INFO), zlib.compress(INFO), *mixed, *whole)
+    spec = {"to": {"stream": {"name": copy}}, "retry": {"attempts": 0}}
+    apply(server, manifests({stream: spec | {"filter": FILTER}}))
+    copies = [ERROR, b"\n".join([ERROR, ERROR, b""]), *whole]
+    assert [it["Data"] for it in read_all(kinesis, copy, SHARD, at_least=6, seconds=30)] == copies
+    assert list(dead(server, stream, 2)) == [it.decode() for it in unreadable]
+
+    apply(server, manifests({stream: spec | {"batch": {"window": "1s"}}}))
+    eventually(lambda: f'anabranch_pipe_batch_window_seconds{{pipe="{stream}"}} 1\n' in server.metrics(), what="the new spec")
+    assert anabranch(server, "pipe", "replay", stream, "--all").startswith("2 delivered")
+    assert [it["Data"] for it in read_all(kinesis, copy, SHARD, at_least=8)] == copies + unreadable
 
 
 def test_a_function_with_a_filter_gets_only_plain_json(kinesis, server, make_stream, start_pipe, start_function, tmp_path):
@@ -55,6 +64,7 @@ def handler(event, context):
     start_function(handler, start_pipe(manifests({stream: {"filter": FILTER, "to": {"function": {}}}})).runtime_api)
     eventually(lambda: seen.exists() and seen.read_bytes().endswith(ERROR), what="the last record")
     assert seen.read_bytes() == ERROR
+    eventually(lambda: "the filter skipped 1 record" in anabranch(server, "status", stream), what="the note in the status")
     eventually(lambda: "the filter skipped 1 record" in anabranch(server, "status", stream), what="the note in the status")
 
 

@@ -52,7 +52,7 @@ def test_each_record_is_explained_and_nothing_is_written(server, kinesis, make_s
     assert results == [
         'would insert it into "orders" (id)',
         'rejected: invalid input syntax for type integer: "one"',
-        "skipped: the filter cannot read it as JSON",
+        "rejected: the record is not JSON",
     ]
     assert tried.returncode == 3, tried.stderr
     assert postgres.query("SELECT * FROM orders") == []
@@ -113,22 +113,21 @@ def test_each_document_has_its_own_verdict_and_a_webhook_is_not_triggered(server
     assert explained(tried) == [
         ('{"id": 1}', f"would POST it to {hook.url}"),
         ('{"other": 2}', "skipped: no pattern of the filter matches"),
-        ("text", "skipped: the filter cannot read it as JSON"),
+        ("text", "rejected: the record is not JSON"),
         ('{"id": 3}', f"would POST it to {hook.url}"),
     ]
-    assert tried.returncode == 0, tried.stderr
+    assert tried.returncode == 3, tried.stderr
     assert [(it.method, it.path, it.headers["key"]) for it in hook.requests] == [("HEAD", "/", None)]
 
 
 def test_the_documents_of_a_record_that_stays_whole_are_shown(server, kinesis, make_stream, tmp_path):
     stream, copy = make_stream(), make_stream()
     put(kinesis, stream, kpl.pack([("a", gzip.compress(b'{"id": 1}')), ("b", b"{}")]), gzip.compress(b'{"id": 2}{}'))
-    mixed = "skipped: its record stays whole, and the filter does not match all of its documents"
     assert explained(run(server, tmp_path, stream, f"{{stream: {{name: {copy}}}}}")) == [
         ('{"id": 1}', f"would put it into {copy}"),
         ("{}", "skipped: no pattern of the filter matches"),
-        ('{"id": 2}', mixed),
-        ("{}", mixed),
+        ('{"id": 2}', f"would put it into {copy}"),
+        ("{}", "skipped: no pattern of the filter matches"),
     ]
 
 

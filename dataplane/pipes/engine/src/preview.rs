@@ -61,10 +61,8 @@ pub struct PreviewedRecord {
 pub enum Preview {
     /// No pattern of the filter matches.
     Skipped,
-    /// The filter cannot read the record.
+    /// The filter of a function cannot read the record.
     Unreadable,
-    /// The filter matches only some documents of data that the pipe cannot divide.
-    Mixed,
     /// The record is empty, and the target takes no such record.
     Blank,
     /// The record decodes to nothing, as a control message of CloudWatch Logs does.
@@ -84,12 +82,13 @@ impl fmt::Display for Preview {
         match self {
             Self::Skipped => f.write_str("skipped: no pattern of the filter matches"),
             Self::Unreadable => f.write_str("skipped: the filter cannot read it as JSON"),
-            Self::Mixed => f.write_str("skipped: its record stays whole, and the filter does not match all of its documents"),
             Self::NoDocument => f.write_str("skipped: it has no document"),
             Self::Blank => f.write_str("skipped: it is empty"),
             Self::Dropped => f.write_str("dropped by the function"),
             Self::Sent(effect) => write!(f, "would {effect}"),
-            Self::Passed => f.write_str("skipped: the pipe has already passed it, and the target has its key"),
+            Self::Passed => {
+                f.write_str("skipped: the pipe has already passed it, and the target has its key")
+            }
             Self::Refused(reason) => write!(f, "rejected: {reason}"),
         }
     }
@@ -461,15 +460,11 @@ impl PipePreview {
         };
         let members = Members::of(&data.0);
         for member in members.all() {
-            let member_data = Blob(member.data);
-            let verdict = self.intake.judge_whole(&member_data);
-            let documents = self.intake.documents_of_whole(member_data);
-            for document in &documents {
-                let preview = match verdict {
-                    FilterVerdict::Match => effect.clone(),
+            for document in &self.intake.documents_of_whole(Blob(member.data)) {
+                let preview = match self.intake.judge_data(document) {
                     FilterVerdict::NoMatch => Preview::Skipped,
-                    FilterVerdict::Unreadable if documents.len() > 1 => Preview::Mixed,
-                    FilterVerdict::Unreadable => Preview::Unreadable,
+                    FilterVerdict::Unreadable if self.calls_function => Preview::Unreadable,
+                    FilterVerdict::Match | FilterVerdict::Unreadable => effect.clone(),
                 };
                 // The event of a function has the whole record, so it is shown only once.
                 if self.calls_function && matches!(preview, Preview::Sent(_)) {

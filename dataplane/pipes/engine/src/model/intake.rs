@@ -21,13 +21,15 @@ pub(crate) struct Intake {
     after_transform: Decoder,
     /// Whether the target takes records whole, also after a transformation.
     keeps_records: bool,
+    /// Whether a record that the filter cannot read is skipped, as in AWS Lambda. Otherwise it is rejected.
+    skips_unreadable: bool,
 }
 
 /// A user record on its way to the target.
 #[derive(Debug)]
 pub(crate) struct Decoded {
     pub record: UserRecord,
-    /// Why its data could not be decoded.
+    /// Why its data could not be decoded, or filtered.
     pub error: Option<RecordError>,
 }
 
@@ -42,6 +44,7 @@ impl Intake {
             for_filter: Decoder::for_filter(pipe),
             after_transform: Decoder::after_transform(pipe),
             keeps_records,
+            skips_unreadable: matches!(pipe.target, Spec::Function(_)),
         })
     }
 
@@ -53,8 +56,8 @@ impl Intake {
         }
     }
 
-    /// Adds the user records that pass the filter to `found`. Returns how many the filter cannot read. As in AWS Lambda, those
-    /// do not pass. Gives those that do not pass to `skipped`, unless records stay whole.
+    /// Adds the user records that pass the filter to `found`. Returns how many are skipped because the filter cannot read
+    /// them. Gives those that do not pass to `skipped`, unless records stay whole.
     pub(crate) fn split(
         &self,
         shard: &Text,
@@ -63,11 +66,8 @@ impl Intake {
         mut skipped: impl FnMut(UserRecord, FilterVerdict),
     ) -> u64 {
         let mut unreadable = 0;
-        let mut passes = |verdict| count_and_pass(verdict, &mut unreadable);
         let Some(decoder) = &self.decoder else {
-            if let Some(record) = self.filter_whole(record, passes) {
-                found.push(UserRecord::whole(shard, record).into());
-            }
+            found.extend(self.filter_whole(UserRecord::whole(shard, record), &mut unreadable));
             return unreadable;
         };
 
@@ -105,14 +105,13 @@ impl Intake {
                     continue;
                 }
                 part += 1;
-                let verdict = error
-                    .as_ref()
-                    .map_or_else(|| self.judge(&record), |_| FilterVerdict::Match);
-                if passes(verdict) {
-                    found.push(Decoded { record, error });
+                let mut decoded = Decoded { record, error };
+                let verdict = self.judge(&mut decoded);
+                if count_and_pass(verdict, &mut unreadable) {
+                    found.push(decoded);
                     kept += 1;
                 } else {
-                    skipped(record, verdict);
+                    skipped(decoded.record, verdict);
                 }
             }
         };
@@ -147,48 +146,65 @@ impl Intake {
         }
     }
 
-    /// Filters a record that stays whole. Returns the record, or an aggregate of the members that pass. `None` if nothing passes.
-    fn filter_whole(
-        &self,
-        record: Record,
-        mut passes: impl FnMut(FilterVerdict) -> bool,
-    ) -> Option<Record> {
+    /// Filters a record that stays whole. Returns it with only the members and documents that pass, or `None` if none does.
+    fn filter_whole(&self, record: UserRecord, unreadable: &mut u64) -> Option<Decoded> {
         if self.filter.is_empty() {
-            return Some(record);
+            return Some(record.into());
         }
-        let Some(packed) = Aggregate::parse(&record.data) else {
-            return passes(self.judge_whole(&record.data)).then_some(record);
+        let mut error = None;
+        let mut passing = |data| {
+            let passing = self.passing_documents(data, unreadable);
+            passing.unwrap_or_else(|reason| {
+                error.get_or_insert(reason);
+                None
+            })
         };
-        let passing = packed.filter_map(|data| passes(self.judge_whole(&data)).then_some(data));
-        let data = (passing.records().len() > 0).then(|| passing.to_blob())?;
-        Some(Record { data, ..record })
+        let data = match Aggregate::parse(&record.data) {
+            None => passing(record.data.clone()),
+            Some(aggregate) => {
+                let members = aggregate.filter_map(passing);
+                (members.records().len() > 0).then(|| members.to_blob())
+            }
+        };
+        if error.is_some() {
+            return Some(Decoded { record, error });
+        }
+        data.map(|data| UserRecord { data, ..record }.into())
     }
 
-    /// Tests data that cannot be divided. It counts as unreadable if only some of its documents match.
-    pub(crate) fn judge_whole(&self, data: &Blob) -> FilterVerdict {
-        if self.filter.is_empty() {
-            return FilterVerdict::Match;
-        }
-        let plain = self.judge_data(data);
-        if plain != FilterVerdict::Unreadable {
-            return plain;
+    /// The documents of `data` that pass, one on each line. If all pass, that is `data` itself.
+    fn passing_documents(
+        &self,
+        data: Blob,
+        unreadable: &mut u64,
+    ) -> Result<Option<Blob>, RecordError> {
+        let verdict = self.judge_data(&data);
+        if verdict != FilterVerdict::Unreadable || self.skips_unreadable {
+            return Ok(count_and_pass(verdict, unreadable).then_some(data));
         }
 
         let mut documents = Vec::new();
-        if self
-            .for_filter
-            .decode(data.clone(), &mut documents)
-            .is_err()
-        {
-            return FilterVerdict::Unreadable;
+        self.for_filter.decode(data.clone(), &mut documents)?;
+        let mut passing = Vec::new();
+        for document in &documents {
+            match self.judge_data(document) {
+                FilterVerdict::Match => passing.push(document.as_ref()),
+                FilterVerdict::NoMatch => {}
+                FilterVerdict::Unreadable => return Err(RecordError::InvalidJson),
+            }
         }
-        let mut verdicts = documents.iter().map(|document| self.judge_data(document));
-        let first = verdicts.next().unwrap_or(FilterVerdict::NoMatch);
-        if verdicts.all(|verdict| verdict == first) {
-            first
-        } else {
-            FilterVerdict::Unreadable
+        if passing.is_empty() {
+            return Ok(None);
         }
+        if passing.len() == documents.len() {
+            return Ok(Some(data));
+        }
+        let mut lines = passing.join(&b'\n');
+        // Consumers that join records rely on a last line feed.
+        if data.as_ref().ends_with(b"\n") {
+            lines.push(b'\n');
+        }
+        Ok(Some(Blob::from(lines)))
     }
 
     /// The user records in what a transformation has made of `record`.
@@ -218,10 +234,10 @@ impl Intake {
         pieces.collect()
     }
 
-    /// The user records in a dead letter that could not be decoded. Adds those that the filter cannot read to `unreadable`.
+    /// The user records in a dead letter that could not be decoded or filtered. Counts in `unreadable` as [`Self::split`] does.
     pub(crate) fn split_again(&self, record: &UserRecord, unreadable: &mut u64) -> Vec<Decoded> {
         let Some(decoder) = &self.decoder else {
-            return vec![record.clone().into()];
+            return Vec::from_iter(self.filter_whole(record.clone(), unreadable));
         };
         let pieces = documents(decoder, record.data.clone())
             .into_iter()
@@ -235,26 +251,34 @@ impl Intake {
             });
         pieces
             .filter(|decoded| !decoder.skips(&decoded.record))
-            .filter(|decoded| {
-                decoded.error.is_some() || count_and_pass(self.judge(&decoded.record), unreadable)
+            .filter_map(|mut decoded| {
+                count_and_pass(self.judge(&mut decoded), unreadable).then_some(decoded)
             })
             .collect()
     }
 
-    /// Tests one document.
-    fn judge(&self, record: &UserRecord) -> FilterVerdict {
-        if self.filter.is_empty() {
+    /// Tests one document. One with an error passes, so that the pipe rejects it. That includes one which the filter cannot read.
+    fn judge(&self, Decoded { record, error }: &mut Decoded) -> FilterVerdict {
+        if self.filter.is_empty() || error.is_some() {
             return FilterVerdict::Match;
         }
-        match record.json() {
+        let verdict = match record.json() {
             Ok(json) => self.filter.evaluate_json(json),
             // The data may have a byte order mark, which the target gets too.
             Err(_) => self.judge_data(&record.data),
+        };
+        if verdict == FilterVerdict::Unreadable && !self.skips_unreadable {
+            *error = Some(RecordError::InvalidJson);
+            return FilterVerdict::Match;
         }
+        verdict
     }
 
     /// Tests data that is not parsed yet. Blank data does not match, and does not count as unreadable.
-    fn judge_data(&self, data: &Blob) -> FilterVerdict {
+    pub(crate) fn judge_data(&self, data: &Blob) -> FilterVerdict {
+        if self.filter.is_empty() {
+            return FilterVerdict::Match;
+        }
         match self.filter.evaluate(data.as_ref()) {
             FilterVerdict::Unreadable if is_blank(data.as_ref()) => FilterVerdict::NoMatch,
             verdict => verdict,

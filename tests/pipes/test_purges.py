@@ -1,0 +1,71 @@
+"""A pipe delivers no record after its purge, counts those that it has missed, and its dead letters follow the purge."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pipes import mirrors
+from pipes.stand_ins import dead_letters_to, manifests, put
+from pipes.test_catalog import apply, create
+from pipes.test_formats import SHARD, listed
+from pipes.test_handled_letters import Endpoint, dead, output, run
+
+import pytest
+
+from harness import kinesis as k
+from harness.kinesis import eventually
+from harness.server import Server
+
+
+@pytest.fixture
+def endpoint() -> Iterator[Endpoint]:
+    with contextlib.closing(Endpoint()) as running:
+        yield running
+
+
+@pytest.mark.parametrize("obstacle", ["outage", "rejection"])
+def test_records_that_were_read_ahead_are_dropped_and_counted(server, endpoint, obstacle):
+    name = f"ahead-{obstacle}"
+    kinesis = create(server, name)
+    endpoint.is_down = obstacle == "outage"
+    put(kinesis, name, *(f"bad-{number}" for number in range(50)))
+    apply(server, manifests({name: {"to": {"webhook": {"url": endpoint.url}}}}))
+    eventually(lambda: endpoint.requests, what="the first attempt")
+
+    output(server, "streams", "purge", name, "--yes")
+    endpoint.is_down, endpoint.rejected = False, set()
+    put(kinesis, name, "new")
+    waited = run(server, "pipe", "wait", name)
+    assert endpoint.taken == ["new"]
+    assert waited.returncode == 3 and "50 records" in waited.stdout + waited.stderr
+
+
+def test_a_mirror_copies_no_record_after_its_purge():
+    with Server() as source, Server() as here:
+        kinesis = k.client(source)
+        origin = {"arn": mirrors.create(kinesis, "orders", 1), "endpoint": source.endpoint}
+        put(kinesis, "orders", "purged")
+        apply(here, mirrors.manifest("orders", origin, "copy").replace('"stream": {', '"stream": {"create": false, '))
+        eventually(lambda: listed(here, "orders")["WaitingAt"], what="the record that waits for the target")
+
+        output(source, "streams", "purge", "orders", "--yes")
+        put(kinesis, "orders", "new")
+        [copy] = k.read_all(create(here, "copy"), "copy", SHARD, at_least=1, seconds=30)
+        assert copy["Data"] == b"new"
+
+
+@pytest.mark.parametrize("place", ["stream", "onFailure"])
+def test_the_count_of_dead_letters_follows_a_purge(server, endpoint, place):
+    name = f"counted-{place.lower()}"
+    purged = name if place == "stream" else f"{name}-failed"
+    kinesis = create(server, name, f"{name}-failed")
+    failures = {"retry": {"attempts": 0}} if place == "stream" else dead_letters_to(purged)
+    put(kinesis, name, "bad-1", "good", "bad-2")
+    apply(server, manifests({name: {"to": {"webhook": {"url": endpoint.url}}, **failures}}))
+    dead(server, name, 2)
+    eventually(lambda: listed(server, name)["DeadLetters"]["Count"] == 2, what="the count")
+
+    output(server, "streams", "purge", purged, "--yes")
+    put(kinesis, name, "bad-3")
+    assert list(dead(server, name, 1)) == ["bad-3"]
+    eventually(lambda: listed(server, name)["DeadLetters"]["Count"] == 1, what="the count after the purge")

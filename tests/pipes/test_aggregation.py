@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 from pipes import kpl
-from pipes.stand_ins import dead_letters_to, manifests, reasons
-from pipes.test_control import anabranch
 
 import pytest
 from aws_kinesis_agg.aggregator import AggRecord, RecordAggregator
@@ -79,15 +77,3 @@ def test_the_members_of_a_key_stay_packed_and_keep_their_explicit_hash_key(kines
         [kpl.unpack(shard, it) for it in read_all(kinesis, copy, shard["ShardId"], at_least=1)] for shard in shards(kinesis, copy)
     ]
     assert found == [[[("k", b"1")]], [[("k", b"2"), ("k", b"3")]]]
-
-
-def test_the_kcl_gets_all_records_of_a_replayed_aggregate(kinesis, server, make_stream, start_pipe, start_function):
-    stream, failures = make_stream(3), make_stream()
-    members = kpl.members(30)
-    kpl.put_by_shard(kinesis, stream, members)
-    process = start_pipe(manifests({stream: {"to": {"function": {}}, **dead_letters_to(failures)}}))
-    start_function("def handler(event, context): raise ValueError()", process.runtime_api)
-    eventually(lambda: len(reasons(kinesis, failures)) == 3, what="a dead letter of each shard")
-    process.stop()
-    anabranch(server, "pipe", "replay", failures)
-    assert kpl.read_as_kcl(kinesis, stream) == kpl.by_key(members * 2)

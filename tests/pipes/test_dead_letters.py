@@ -45,21 +45,21 @@ def test_one_member_of_an_aggregate_blocks_is_skipped_and_is_replayed(kinesis, s
     [reason] = reasons(kinesis, failures)
     assert "not_five" in reason
     postgres.query("ALTER TABLE members DROP CONSTRAINT not_five")
-    assert anabranch(server, "pipe", "replay", "--pipe", stream).startswith("1 records delivered, 0 dead-lettered again")
+    assert anabranch(server, "pipe", "replay", stream, "--all").startswith("1 delivered, 0 dead-lettered again")
     assert ids(postgres, "members") == list(range(10))
     assert len(read_all(kinesis, stream, SHARD, at_least=1)) == 1
 
 
-def test_a_large_dead_letter_goes_back_into_its_stream(kinesis, server, make_stream, start_pipe, postgres):
+def test_a_large_dead_letter_is_replayed_whole(kinesis, server, make_stream, start_pipe, postgres):
     stream, failures = make_stream(), make_stream()
-    postgres.query("CREATE TABLE large (id int)")
-    data = random.randbytes(1_000_000)
-    put(kinesis, stream, data, {"id": 1})
-    pipe = start_pipe(manifests({stream: {"to": to_table(postgres, "large"), **dead_letters_to(failures)}}))
+    postgres.query("CREATE TABLE large (id int CONSTRAINT small CHECK (id < 2), text text)")
+    text = random.randbytes(500_000).hex()
+    put(kinesis, stream, {"id": 2, "text": text}, {"id": 1})
+    start_pipe(manifests({stream: {"to": to_table(postgres, "large"), **dead_letters_to(failures)}}))
     eventually(lambda: ids(postgres, "large") == [1], what="the record behind it")
-    pipe.stop()
-    assert anabranch(server, "pipe", "replay", failures).startswith("1 records are in their streams again")
-    assert read_all(kinesis, stream, SHARD, at_least=3)[2]["Data"] == data
+    postgres.query("ALTER TABLE large DROP CONSTRAINT small")
+    assert anabranch(server, "pipe", "replay", stream, "--all").startswith("1 delivered")
+    assert postgres.query("SELECT text FROM large WHERE id = 2") == [(text,)]
 
 
 def test_dead_letters_in_a_bucket_are_replayed_until_they_fit(kinesis, server, make_stream, start_pipe, postgres):
@@ -76,11 +76,10 @@ def test_dead_letters_in_a_bucket_are_replayed_until_they_fit(kinesis, server, m
         assert data == [b'{"id": 2}', b'{"id": 3}']
         postgres.query("ALTER TABLE bucketed DROP CONSTRAINT small, ADD CONSTRAINT small CHECK (id < 3)")
         with pytest.raises(subprocess.CalledProcessError) as partly:
-            anabranch(server, "pipe", "replay", "--pipe", stream)
-        counts, _, since = partly.value.stdout.strip().partition("; next time, use --from ")
-        assert counts == "1 records delivered, 1 dead-lettered again"
+            anabranch(server, "pipe", "replay", stream, "--all")
+        assert partly.value.stdout == "1 delivered, 1 dead-lettered again\n"
         postgres.query("ALTER TABLE bucketed DROP CONSTRAINT small")
-        assert anabranch(server, "pipe", "replay", "--pipe", stream, "--from", since).startswith("1 records delivered, 0 ")
+        assert anabranch(server, "pipe", "replay", stream, "--all").startswith("1 delivered, 0 ")
     assert ids(postgres, "bucketed") == [1, 2, 3]
 
 

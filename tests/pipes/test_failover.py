@@ -107,10 +107,10 @@ def test_lost_rows_of_a_replay_are_written_again_or_reported(server, kinesis, ma
     eventually(lambda: written(database) == [1] and len(reasons(kinesis, failures)) == 2, what="two dead letters")
     database.query("ALTER TABLE written DROP CONSTRAINT later")
     copy_standby(database)
-    replay = ("pipe", "replay", "--pipe", stream, *(["--overwrite"] if case == "overwrites" else []))
-    next_start = anabranch(server, *replay).split()[-1]
+    replay = ("pipe", "replay", stream, "--all", *(["--overwrite"] if case == "overwrites" else []))
+    anabranch(server, *replay)
     if case == "before an empty one":
-        assert anabranch(server, *replay, "--from", next_start).startswith("0 records")
+        assert anabranch(server, *replay).startswith("0 delivered")
     assert written(database) == [1, 2, 3]
     # Another process notices the loss.
     if case != "last":
@@ -121,7 +121,7 @@ def test_lost_rows_of_a_replay_are_written_again_or_reported(server, kinesis, ma
     eventually(lambda: "has lost rows of" in (listed(server, stream)["LastError"] or ""), seconds=30, what="the last error")
     if case == "overwrites":
         assert written(database) == [1]
-        anabranch(server, *replay)
+        assert anabranch(server, *replay).startswith("2 delivered")
     eventually(lambda: len(written(database)) >= 3, what="the lost rows")
     assert written(database) == [1, 2, 3]
 
@@ -140,9 +140,10 @@ def test_all_lost_replays_are_repeated_in_their_order(server, kinesis, make_stre
     copy_standby(database)
     database.query("ALTER TABLE written ADD CONSTRAINT later CHECK (id <> 3)")
     with pytest.raises(subprocess.CalledProcessError) as partly:
-        anabranch(server, "pipe", "replay", "--pipe", stream)
+        anabranch(server, "pipe", "replay", stream, "--all")
+    assert partly.value.returncode == 3
     database.query("ALTER TABLE written DROP CONSTRAINT later")
-    anabranch(server, "pipe", "replay", "--pipe", stream, "--from", partly.value.stdout.split()[-1])
+    anabranch(server, "pipe", "replay", stream, "--all")
     assert written(database) == [1, 2, 4, 3]
     fail_over(database)
     eventually(lambda: (listed(server, stream)["LastError"] or "").count("has repeated it") == 2, seconds=40, what="both replays")

@@ -165,8 +165,8 @@ def test_a_poisonous_record_goes_to_the_failure_stream_and_is_sent_again(
     # After a correction of the function, its records are sent again.
     function.kill()
     corrected = start_function(HANDLER.replace('"poison"', '""').replace('"refused"', '""'), pipe.runtime_api)
-    replay = [binary(), "pipe", "replay", failures, "--endpoint-url", server.endpoint]
-    assert subprocess.check_output(replay, text=True).startswith("2 records are in their streams again")
+    replay = [binary(), "pipe", "replay", stream, "--all", "--endpoint-url", server.endpoint]
+    assert subprocess.check_output(replay, text=True).startswith("2 delivered")
     again = ["k poison", "k refused"]
     # The kill can come before the response for the last record.
     eventually(lambda: corrected.seen() in (again, ["k 4", *again]), what="the dead-lettered records")

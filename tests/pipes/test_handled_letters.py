@@ -140,17 +140,13 @@ def test_letters_leave_the_list_and_the_count_unless_they_fail_again(server, end
     assert (dead(server, "orders"), pipe["DeadLetters"]["Count"], "dead-lettered" in pipe["State"]) == ({}, 0, False)
 
 
-@pytest.mark.parametrize("way", ["stream", "time"])
-def test_each_way_to_replay_ends_the_warning(server, endpoint, way):
-    name = f"back-{way}"
-    start(server, name, endpoint, "bad")
-    dead(server, name, 1)
-    failed_at = output(server, "pipe", "dead", name).split("\t")[1]
+def test_the_name_of_a_dead_letter_stream_replays_nothing(server, endpoint):
+    start(server, "named", endpoint, "bad")
+    letters = dead(server, "named", 1)
     endpoint.rejected = set()
-    output(server, "pipe", "replay", *([f"{name}-failed"] if way == "stream" else ["--pipe", name, "--from", failed_at]))
-    eventually(lambda: endpoint.taken == ["bad"], what="the delivery")
-    eventually(lambda: status(server, name)["Level"] == "Ok", what="the end of the warning")
-    assert dead(server, name) == {}
+    assert run(server, "pipe", "replay", "named-failed").returncode == 2
+    assert "does not exist" in run(server, "pipe", "replay", "named-failed", "--all").stderr
+    assert (dead(server, "named"), endpoint.taken) == (letters, [])
 
 
 def test_a_damaged_letter_stays_listed_until_it_is_discarded(server, endpoint):
@@ -195,7 +191,7 @@ def test_reading_needs_both_streams_and_a_wrong_id_changes_nothing(server, endpo
 
 
 @pytest.mark.nightly
-def test_unreadable_marks_give_no_count_and_fail_a_replay_that_then_continues(server, endpoint):
+def test_unreadable_marks_give_no_count_and_fail_a_replay(server, endpoint):
     def state(operation: str, **body) -> dict:
         return call(server, operation, key=("access", SECRET), **body)
 
@@ -204,9 +200,9 @@ def test_unreadable_marks_give_no_count_and_fail_a_replay_that_then_continues(se
     marks = state("ListPipeState", Prefixes=["handled/later"])["Entries"]
     state("WritePipeState", Entries={"handled/later": {"version": 2}})
     endpoint.rejected = set()
-    replay = ("pipe", "replay", "--pipe", "later")
+    replay = ("pipe", "replay", "later", "--all")
     done = run(server, *replay)
-    assert done.returncode == 1 and "not marked as handled: handled/later has version 2" in done.stderr
+    assert (done.returncode, endpoint.taken) == (1, []) and "handled/later has version 2" in done.stderr
     pipe = status(server, "later")
     assert pipe["DeadLetters"]["Count"] is None and "handled/later has version 2" in pipe["State"]
 

@@ -54,6 +54,6 @@ def test_each_element_arrives_once_despite_a_crash_and_a_dead_letter(kinesis, se
     assert [any(text in it for it in reasons(kinesis, failed)) for text in ("unlucky", "has no list at")] == [True, True]
 
     postgres.query("ALTER TABLE elements DROP CONSTRAINT unlucky")
-    command = [binary(), "pipe", "replay", "--pipe", stream, "--endpoint-url", server.endpoint]
+    command = [binary(), "pipe", "replay", stream, "--all", "--endpoint-url", server.endpoint]
     subprocess.run(command, check=False, capture_output=True, timeout=60)
     assert rows() == expected

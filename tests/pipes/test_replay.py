@@ -1,4 +1,4 @@
-"""`anabranch pipe replay --pipe` misses no dead letter, keeps the order of a key, and keeps the guarantee of the target."""
+"""`anabranch pipe replay` misses no dead letter, keeps the order of a key, and keeps the guarantee of the target."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ import threading
 import time
 from pipes.programs import Store
 from pipes.stand_ins import StandIn, accept, dead_letters_to, forward, manifests, put, reasons
-from pipes.test_control import anabranch
 from pipes.test_dead_letters import SHARD, ids, to_table
 from pipes.test_formats import stored
 from pipes.workers import crash
@@ -29,7 +28,7 @@ def start_replay(server):
     started: list[subprocess.Popen[str]] = []
 
     def start(pipe: str, *arguments: str) -> subprocess.Popen[str]:
-        command = [binary(), "pipe", "replay", "--pipe", pipe, *arguments, "--endpoint-url", server.endpoint]
+        command = [binary(), "pipe", "replay", pipe, "--all", *arguments, "--endpoint-url", server.endpoint]
         started.append(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
         return started[-1]
 
@@ -69,11 +68,10 @@ def test_rows_arrive_once_although_the_worker_dies(kinesis, server, make_stream,
         blocker.execute("INSERT INTO interrupted VALUES (4)")
         replay = start_replay(stream)
         eventually(lambda: len(ids(postgres, "interrupted")) >= 2, what="the first rows")
-        assert "a replay with --from trim-horizon is running" in output(start_replay(stream, "--from", "1h"))
         crash(pipe, stream)
         blocker.rollback()
     start_pipe(manifest)
-    assert "0 dead-lettered again, or more just before an interruption; next time" in output(replay)
+    assert "0 dead-lettered again" in output(replay)
     assert ids(postgres, "interrupted") == list(range(6))
 
 
@@ -115,7 +113,7 @@ def test_an_upsert_is_replayed_only_with_overwrite(kinesis, make_stream, start_p
     postgres.query("ALTER TABLE overwritten DROP CONSTRAINT newer")
     assert "add --overwrite" in output(start_replay(stream))
     assert postgres.query("SELECT v FROM overwritten") == [("new",)]
-    assert output(start_replay(stream, "--overwrite")).startswith("1 records delivered")
+    assert output(start_replay(stream, "--overwrite")).endswith("1 delivered, 0 dead-lettered again\n")
     assert postgres.query("SELECT v FROM overwritten") == [("old",)]
 
 
@@ -148,7 +146,7 @@ def test_a_replay_waits_for_a_dead_letter_that_is_being_written(
         # A worker sees the order within three seconds.
         time.sleep(4 * workers)
         may_write.set()
-        assert output(replay).startswith("1 records delivered")
+        assert output(replay).endswith("1 delivered, 0 dead-lettered again\n")
     assert ids(postgres, table) == [1]
 
 
@@ -171,28 +169,8 @@ def test_a_key_keeps_its_order_across_a_reshard(kinesis, server, make_stream, st
     # A dead-letter stream with several shards can be read in this order.
     put(kinesis, failures, letters[-1], *letters[:-1])
     start_pipe(manifests({stream: spec | dead_letters_to(failures)})).wait_for("running")
-    assert output(start_replay(stream)).startswith("11 records delivered")
+    assert output(start_replay(stream)).endswith("11 delivered, 0 dead-lettered again\n")
     assert turns(postgres, "ordered") == list(range(11))
-    since = anabranch(server, "pipe", "replay", failures).split()[-1]
-    eventually(lambda: len(turns(postgres, "ordered")) == 22, what="the records from the stream")
-    assert turns(postgres, "ordered") == list(range(11)) * 2
-    assert anabranch(server, "pipe", "replay", failures, "--from", since).split()[::11] == ["0", since]
-
-
-@pytest.mark.nightly
-def test_a_dead_letter_whose_last_fragment_is_late_is_in_the_next_replay(kinesis, server, make_stream, start_pipe, postgres):
-    stream, first, failures = make_stream(), make_stream(), make_stream()
-    postgres.query("CREATE TABLE fragments (id int)")
-    put(kinesis, stream, b"x" * 1_000_000)
-    pipe = start_pipe(manifests({stream: {"to": to_table(postgres, "fragments"), **dead_letters_to(first)}}))
-    *head, last = [it["Data"] for it in read_all(kinesis, first, SHARD, at_least=4)]
-    pipe.stop()
-    put(kinesis, failures, *head)
-    with pytest.raises(subprocess.CalledProcessError) as partly:
-        anabranch(server, "pipe", "replay", failures)
-    since = partly.value.stdout.splitlines()[0].split()[-1]
-    eventually(lambda: kinesis.put_record(StreamName=failures, PartitionKey="k", Data=last), what="room in the shard")
-    assert anabranch(server, "pipe", "replay", failures, "--from", since).startswith("1 records")
 
 
 FAILS_EVEN_NUMBERS = """
@@ -223,5 +201,5 @@ def test_a_key_keeps_its_order_whether_the_function_or_the_target_has_rejected_i
     pipe = start_pipe(manifest)
     start_function(f"FAILS = False\n{FAILS_EVEN_NUMBERS}", pipe.runtime_api)
     pipe.wait_for("running")
-    assert output(start_replay(stream)).startswith("6 records delivered")
+    assert output(start_replay(stream)).endswith("6 delivered, 0 dead-lettered again\n")
     assert turns(postgres, "staged") == list(range(100, 106))

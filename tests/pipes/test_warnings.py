@@ -7,6 +7,7 @@ from pipes.stand_ins import StandIn, dead_letters_to, manifests, put
 from pipes.test_catalog import apply, create
 from pipes.test_control import anabranch
 from pipes.test_formats import listed
+from pipes.test_handled_letters import run
 from pipes.workers import call
 
 import pytest
@@ -66,9 +67,8 @@ def test_losses_are_shown_after_a_restart(end):
         getattr(server, end)()
         server.start()
         put(kinesis, "orders", {"id": 3})
-        eventually(lambda: (listed(server, "orders")["Counts"] or {}).get("Discarded") == 3, seconds=60, what="both runs")
+        eventually(lambda: (listed(server, "orders")["Counts"] or {}).get("Discarded") == 4, seconds=60, what="both runs")
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning after the restart")
-        assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
 
 
 def test_a_stored_position_covers_only_records_that_are_counted():
@@ -98,7 +98,7 @@ def test_a_stored_position_covers_only_records_that_are_counted():
         assert entries()["health/orders"]["counts"] == counts
 
 
-def test_a_replay_counts_what_the_filter_cannot_read():
+def test_a_replay_rejects_what_the_filter_cannot_read():
     target = StandIn(lambda _: (200, {}, ""))
     with closing(target), Server() as server:
         put(create(server, "orders", "failures"), "orders", "text")
@@ -107,8 +107,8 @@ def test_a_replay_counts_what_the_filter_cannot_read():
         eventually(lambda: "records were recently dead-lettered" in listed(server, "orders")["State"], what="the dead letter")
         apply(server, manifests({"orders": {**spec, "decode": "Json", "batch": {"window": "2s"}}}))
         eventually(lambda: 'anabranch_pipe_batch_window_seconds{pipe="orders"} 2\n' in server.metrics(), what="the new spec")
-        assert anabranch(server, "pipe", "replay", "--pipe", "orders").startswith("0 records delivered")
-        assert 'anabranch_pipe_records_unreadable_total{pipe="orders"} 1\n' in server.metrics()
+        assert run(server, "pipe", "replay", "orders", "--all").stdout == "0 delivered, 1 dead-lettered again\n"
+        assert target.requests == []
 
 
 def test_the_batch_window_is_a_metric_for_the_alert_on_lag():

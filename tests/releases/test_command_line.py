@@ -19,6 +19,8 @@ from releases.interface import LAST, run
 REMOVED_FIELDS = {"MayDiscard", "Rate", "fdatasync4KibMs", "fdatasync512KibMs"}
 #: Flags whose default 0.7.0 has raised from 1 to 3.
 RAISED_DEFAULTS = {"--default-replication-factor", "--restore-factor"}
+#: The flags of a second way to replay, which 0.7.0 has removed. Without them, the name of the pipe is required.
+REMOVED_ARGUMENTS = {("anabranch pipe replay", argument) for argument in ("--pipe", "--from", "#0")}
 
 
 @pytest.fixture(scope="module")
@@ -30,6 +32,8 @@ def test_every_command_has_its_arguments_with_the_same_defaults_variables_and_va
     lost = []
     for command, arguments in LAST.recorded("commands").items():
         for argument, facts in arguments.items():
+            if (command, argument) in REMOVED_ARGUMENTS:
+                continue
             today = commands.get(command, {}).get(argument)
             changed = {"default 1"} if argument in RAISED_DEFAULTS else set()
             # Without this flag, 0.7.0 keeps a longer window that the backup has.
@@ -43,7 +47,7 @@ def test_every_command_accepts_each_released_flag():
     commands = LAST.recorded("commands")
     flags = {(command, flag) for command in commands for flag in commands[command] if flag[0] == "-"}
     rejected = []
-    for command, flag in sorted(flags):
+    for command, flag in sorted(flags - REMOVED_ARGUMENTS):
         name, *words = command.split()
         # With `--help` nothing runs. A flag that needs a value complains about that, or takes `--help` for it.
         done = run(Path(binary()).with_name(name), *words, flag, "--help")

@@ -5,7 +5,6 @@ mod control;
 mod dead_letters;
 mod local;
 mod missing_stream;
-mod replay;
 pub(crate) mod wait;
 
 use std::net::SocketAddr;
@@ -129,14 +128,7 @@ enum PipeCommand {
     /// The exit code is 3 if dead letters or discarded records wait for a replay, or if the pipe may have lost records.
     Wait(wait::WaitArgs),
     Dead(dead_letters::DeadArgs),
-    /// Replay dead letters, so that the pipe delivers them again
-    ///
-    /// With IDs or --all, the running pipe delivers these dead letters to its target, and they leave the list. A record that fails
-    /// again is a new dead letter.
-    ///
-    /// With --pipe, it delivers all dead letters since --from, also those that are replayed or discarded. With only the name of
-    /// a dead-letter stream, the records go back into their source streams, where all consumers see them again.
-    Replay(ReplayArgs),
+    Replay(dead_letters::ReplayArgs),
     Discard(dead_letters::DiscardArgs),
     /// Delete a pipe with its position
     ///
@@ -176,30 +168,6 @@ struct MoveArgs {
     control: ControlArgs,
 }
 
-#[derive(Debug, Args)]
-struct ReplayArgs {
-    /// Name of the pipe. Without IDs and --all: a dead-letter stream
-    #[arg(value_name = "NAME", required_unless_present = "pipe")]
-    stream: Option<String>,
-    /// IDs of dead letters, or - for those on standard input, such as the output of `dead`
-    #[arg(conflicts_with = "from")]
-    ids: Vec<String>,
-    /// Replay all dead letters that are neither replayed nor discarded
-    #[arg(long, conflicts_with_all = ["ids", "from"])]
-    all: bool,
-    /// Pipe that delivers its dead letters since --from again
-    #[arg(long, value_name = "NAME", conflicts_with = "stream")]
-    pipe: Option<String>,
-    /// Where to start: after an earlier replay, its time
-    #[arg(long, value_name = POSITION_FORMATS, default_value = "trim-horizon")]
-    from: Position,
-    /// With `upsert`, let dead letters replace newer rows or documents with their keys
-    #[arg(long)]
-    overwrite: bool,
-    #[command(flatten)]
-    client: ClientArgs,
-}
-
 pub async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
     match args.command {
         Some(PipeCommand::Apply(args)) => catalog::apply(args).await,
@@ -212,7 +180,7 @@ pub async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
         Some(PipeCommand::Move(args)) => control::move_pipe(args).await,
         Some(PipeCommand::Wait(args)) => wait::run(args).await,
         Some(PipeCommand::Dead(args)) => dead_letters::show(&args).await,
-        Some(PipeCommand::Replay(args)) => replay::run(args).await,
+        Some(PipeCommand::Replay(args)) => dead_letters::replay(args).await,
         Some(PipeCommand::Discard(args)) => dead_letters::discard(args).await,
         Some(PipeCommand::Delete(args)) => catalog::delete(args).await,
         None => local::run_pipes(args).await,

@@ -1,4 +1,4 @@
-//! `anabranch pipe dead`, `discard`, and `replay` with IDs or `--all`: the dead letters of a pipe that are not handled yet.
+//! `anabranch pipe dead`, `discard` and `replay`: the dead letters of a pipe that are not handled yet.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::time::Duration;
@@ -27,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const REPLAY_TIMEOUT: Duration = Duration::from_hours(1);
 /// The longest line of input. `pipe dead` prints none that is longer.
 const LINE_BYTES_MAX: u64 = 8 << 20;
+const NO_IDS: &str = "add --all, or the IDs that `anabranch pipe dead` prints";
 
 /// Print dead letters: ID, time, record and error, with tabs between them
 ///
@@ -60,6 +61,25 @@ pub(super) struct DiscardArgs {
     /// Discard all dead letters
     #[arg(long, conflicts_with = "ids")]
     all: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Replay dead letters, so that the pipe delivers them again
+///
+/// The running pipe delivers these dead letters to its target, and they leave the list. A record that fails again is a new dead letter.
+#[derive(Debug, Args)]
+pub(super) struct ReplayArgs {
+    /// Name of the pipe
+    pipe: String,
+    /// IDs of dead letters [default: from standard input, one a line, or the output of `dead`]
+    ids: Vec<String>,
+    /// Replay all dead letters that are neither replayed nor discarded
+    #[arg(long, conflicts_with = "ids")]
+    all: bool,
+    /// With `upsert`, let dead letters replace newer rows or documents with their keys
+    #[arg(long)]
+    overwrite: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -223,16 +243,23 @@ async fn has_no_dead_letters(kinesis: &Kinesis, name: &str) -> bool {
 }
 
 /// Lets the pipe deliver the dead letters, and waits for the result.
-pub(super) async fn replay(
-    client: &ClientArgs,
-    chosen: HandleDeadLettersInput,
-) -> Result<Outcome, Failure> {
-    let input = with_ids_of_input(chosen)?;
+pub(super) async fn replay(args: ReplayArgs) -> Result<Outcome, Failure> {
+    let names_input = !args.ids.is_empty();
+    let input = with_ids_of_input(HandleDeadLettersInput {
+        pipe_name: args.pipe,
+        all: args.all,
+        overwrite: args.overwrite,
+        ids: args.ids,
+    })?;
     if !input.all && input.ids.is_empty() {
+        // A script that has forgotten --all must not seem to have replayed everything.
+        if !names_input {
+            return Err(Failure::usage(NO_IDS));
+        }
         print_line("0 delivered, 0 dead-lettered again")?;
         return Ok(Outcome::Done);
     }
-    let kinesis = client.connect()?;
+    let kinesis = args.client.connect()?;
     let started: ReplayDeadLettersOutput =
         kinesis.call(Operation::REPLAY_DEAD_LETTERS, &input).await?;
     print_message(
@@ -289,8 +316,7 @@ async fn wait_for_replay(kinesis: &Kinesis, pipe: &str, id: u64) -> Result<Repla
 fn with_ids_of_input(mut input: HandleDeadLettersInput) -> Result<HandleDeadLettersInput, Failure> {
     if !input.all && input.ids.iter().all(|id| id == "-") {
         if io::stdin().is_terminal() {
-            let advice = "give --all, or the IDs that `anabranch pipe dead` prints";
-            return Err(Failure::usage(advice));
+            return Err(Failure::usage(NO_IDS));
         }
         input.ids = read_ids()?;
     }
@@ -299,7 +325,7 @@ fn with_ids_of_input(mut input: HandleDeadLettersInput) -> Result<HandleDeadLett
     Ok(input)
 }
 
-pub(super) fn read_ids() -> Result<Vec<String>, Failure> {
+fn read_ids() -> Result<Vec<String>, Failure> {
     let mut stdin = io::stdin().lock();
     let mut ids = Vec::new();
     let mut line = Vec::new();

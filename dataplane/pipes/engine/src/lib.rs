@@ -68,10 +68,6 @@ pub use self::configured::ConfiguredPipe;
 pub use self::memory::memory_limit;
 pub use self::model::health::{PipeHealth, PipePhase};
 pub use self::preview::{Preview, PreviewedRecord, preview};
-pub use self::replay::command::{
-    FinishedReplay, Replayed, replay, replay_to_pipe, start_of_replay,
-};
 pub use self::state::pipe_state::{DeleteError, PipeState};
-pub use self::state::stored::ReplayResult;
 pub use self::status::report::{PipeReport, PipeRole};
 pub use self::worker::{Reports, Worker, WorkerSettings};

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::handled::{Handled, IDS_MAX, SKIPPED_MAX, time_of};
+use super::handled::{Handled, SKIPPED_MAX, time_of};
 
 /// A request to deliver the dead letters of a pipe again, and then its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct ReplayOrder {
     pub attempt: u32,
     /// Whether a dead letter may replace a newer row or document with its key.
     pub overwrites: bool,
-    /// `None` replays the handled dead letters too.
+    /// `None` in an order that 0.6.0 has stored for a time. It has the handled dead letters too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub letters: Option<Selection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,12 +56,6 @@ pub struct ReplayResult {
     /// The IDs of the `incomplete` ones, of which one more than [`SKIPPED_MAX`] suffice. Each attempt finds them again.
     #[serde(skip)]
     pub skipped: BTreeSet<String>,
-    /// The IDs of the others, of which one more than [`IDS_MAX`] suffice.
-    #[serde(skip)]
-    pub replayed: BTreeSet<String>,
-    /// Whether all dead letters before the start of the replay are handled.
-    #[serde(skip)]
-    pub leaves_no_earlier: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -101,7 +95,7 @@ impl ReplayOrder {
                 handled.add(&(&found - &result.skipped));
             }
             Some(Selection::Only(_)) => return Err(TooManySkipped),
-            _ if self.from <= handled.before || result.leaves_no_earlier => {
+            _ if self.from <= handled.before => {
                 let mut skipped = handled.skipped.clone();
                 let waiting = result.skipped.iter().filter(|id| !handled.contains(id));
                 skipped.extend(waiting.cloned());
@@ -112,9 +106,6 @@ impl ReplayOrder {
                 handled.skipped = skipped;
             }
             // Earlier dead letters may not be handled, and one time cannot say so.
-            _ if handled.ids.union(&result.replayed).count() <= IDS_MAX => {
-                handled.add(&result.replayed);
-            }
             _ => {}
         }
         Ok(())
@@ -182,22 +173,6 @@ mod tests {
         let all = order(1, 0, Some(Selection::Except(handled.ids.clone())));
         all.mark(&done, &mut handled).expect("marked");
         assert_eq!((handled.before, handled.ids.len()), (20, 0));
-    }
-
-    #[test]
-    fn a_replay_from_a_later_time_marks_its_dead_letters_one_by_one() {
-        let result = ReplayResult {
-            replayed: [id_at(7)].into(),
-            ..ReplayResult::default()
-        };
-        let mut handled = Handled::default();
-        order(1, 5, None)
-            .mark(&result, &mut handled)
-            .expect("marked");
-        assert_eq!(
-            [4, 7].map(|time| handled.contains(&id_at(time))),
-            [false, true]
-        );
     }
 
     #[test]

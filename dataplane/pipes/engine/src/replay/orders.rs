@@ -10,8 +10,10 @@ mod window;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_pipe_api::dead_letters::{HANDLED_BEFORE, Handled};
+use anabranch_client::rfc3339;
+use anabranch_pipe_api::dead_letters::{HANDLED_BEFORE, Handled, Selection};
 use anabranch_pipe_api::pipe_state::{HANDLED, LEASES, PipeEntries, PipeLease, REPLAYS};
+use anabranch_wire::Timestamp;
 use anabranch_wire::versioned_json::decode;
 use serde_json::json;
 use tokio::sync::watch;
@@ -19,7 +21,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
 use self::task::replay;
-use crate::replay::command::start_of_replay;
 use crate::run::{Run, within};
 use crate::state::pipe_state::PipeState;
 use crate::state::replay_history::{self, History, ORDER, Replay};
@@ -98,7 +99,7 @@ impl Replays {
         }
 
         let mut result = if wait_for_letters(run, order.until).await? {
-            replay(self, run, order).await?
+            self.replay_with_lost(run, order).await?
         } else {
             ReplayResult {
                 error: Some(
@@ -137,6 +138,39 @@ impl Replays {
         entries.insert(key, json!(answer));
         entries.extend(generation.map(|_| (self.prefix(order) + ORDER, json!(answer))));
         self.write(is_open, entries).await.map(drop)
+    }
+
+    /// Runs the replay of an order. With `--all --overwrite`, first repeats the lost replays that wait for this permission.
+    async fn replay_with_lost(
+        &self,
+        run: &Arc<Run>,
+        order: &ReplayOrder,
+    ) -> Result<ReplayResult, Stop> {
+        let mut repeated = 0;
+        if order.overwrites && matches!(order.letters, Some(Selection::Except(_))) {
+            for earlier in self.history().await?.replays {
+                // A replay without a result was being repeated when an error ended it.
+                let before = earlier.order.result.as_ref();
+                let is_lost = before.is_none_or(|it| it.can_continue && it.error.is_none());
+                if !is_lost || earlier.generation != Some(self.lease.generation) {
+                    continue;
+                }
+                let result = self.repeat(run, earlier.order.clone()).await?;
+                if let Some(error) = result.error {
+                    return Ok(ReplayResult {
+                        error: Some(error),
+                        can_continue: order.attempt > 0,
+                        ..ReplayResult::default()
+                    });
+                }
+                repeated += result
+                    .delivered
+                    .saturating_sub(before.map_or(0, |it| it.delivered));
+            }
+        }
+        let mut result = replay(self, run, order).await?;
+        result.delivered += repeated;
+        Ok(result)
     }
 
     /// Takes the dead letters of a finished replay off the list. An entry of a later release stays as it is.
@@ -189,17 +223,14 @@ impl Replays {
                 continue;
             }
 
-            let from = start_of_replay(earlier.order.from);
-            let mut loss = format!("the target has lost rows of the replay with --from {from}");
+            let time = rfc3339(Timestamp(earlier.order.until));
+            let mut loss = format!("the target has lost rows of the replay from {time}");
             if index == 0 && history.has_forgotten {
                 loss.push_str(", and maybe of earlier ones that the pipe no longer knows");
             }
-            let repeated = self.repeat(run, earlier.order.clone()).await;
+            let repeated = self.repeat_or_keep(run, earlier.order.clone()).await;
             losses.push(match &repeated {
-                Ok(true) => format!(
-                    "{loss}: the pipe has repeated it, as far as its dead letters still exist"
-                ),
-                Ok(false) => format!("{loss}: run it again"),
+                Ok(what) => format!("{loss}: {what}"),
                 Err(Stop::Problem(problem)) => {
                     format!("{loss}: the pipe cannot repeat it yet: {problem}")
                 }
@@ -211,24 +242,42 @@ impl Replays {
         Ok(())
     }
 
-    /// Repeats one replay. Returns false if it waits for the user, because it would overwrite newer rows or continue behind its error.
-    async fn repeat(&self, run: &Arc<Run>, mut order: ReplayOrder) -> Result<bool, Stop> {
-        if let Some(result) = &mut order.result {
-            if order.overwrites || result.error.is_some() {
-                result.can_continue = true;
-                return self.keep(&order).await.map(|()| false);
+    /// Repeats a lost replay, unless it would overwrite newer rows or continue behind its error. Says what has happened, or what to do.
+    async fn repeat_or_keep(
+        &self,
+        run: &Arc<Run>,
+        mut order: ReplayOrder,
+    ) -> Result<&'static str, Stop> {
+        let advice = match &order.result {
+            Some(result) if result.error.is_some() => "it had failed, so repeat its command",
+            Some(_) if order.overwrites => {
+                "repeat it with `anabranch pipe replay --all --overwrite`"
             }
-            // From its first write on, the positions of the replay no longer show the loss.
-            order.result = None;
+            _ => {
+                return match self.repeat(run, order).await?.error {
+                    Some(error) => Err(Stop::Problem(error)),
+                    None => Ok("the pipe has repeated it, as far as its dead letters still exist"),
+                };
+            }
+        };
+        order.result.get_or_insert_default().can_continue = true;
+        self.keep(&order).await?;
+        Ok(advice)
+    }
+
+    /// Runs a replay of the history again. It stays unfinished there if it ends with an error.
+    async fn repeat(&self, run: &Arc<Run>, mut order: ReplayOrder) -> Result<ReplayResult, Stop> {
+        // From its first write on, the positions of the replay no longer show the loss.
+        if order.result.take().is_some() {
             order.attempt = order.attempt.saturating_add(1);
             self.keep(&order).await?;
         }
         let result = replay(self, run, &order).await?;
-        if let Some(error) = result.error {
-            return Err(Stop::Problem(error));
+        if result.error.is_none() {
+            order.result = Some(result.clone());
+            self.keep(&order).await?;
         }
-        order.result = Some(result);
-        self.keep(&order).await.map(|()| true)
+        Ok(result)
     }
 
     async fn keep(&self, order: &ReplayOrder) -> Result<(), Stop> {

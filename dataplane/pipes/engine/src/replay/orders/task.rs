@@ -4,7 +4,6 @@
 //! The records of a key keep their order, also across a reshard.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::ready;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -12,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::Target as Spec;
-use anabranch_pipe_api::dead_letters::{IDS_MAX, SKIPPED_MAX, Selection, is_discard_id};
+use anabranch_pipe_api::dead_letters::{SKIPPED_MAX, Selection, is_discard_id};
 use anabranch_pipe_api::pipe_state::PipeEntries;
 use anabranch_pipes_records::{Checkpoint, RunKind};
 use anabranch_wire::Text;
@@ -167,7 +166,7 @@ async fn attempt(
 fn check(run: &Run, order: &ReplayOrder) -> Result<(), &'static str> {
     if matches!(&run.pipe().target, Spec::Function(function) if function.window().is_some()) {
         return Err(
-            "the windows of these records have ended: replay them into the stream, or process it again with `anabranch pipe move`",
+            "the windows of these records have ended: process the stream again with `anabranch pipe move`",
         );
     }
     if run.pipe().target.upserts() && !order.overwrites {
@@ -237,9 +236,6 @@ impl Replayer<'_> {
                         result.skipped.insert(letter.id);
                     }
                 } else {
-                    if result.replayed.len() <= IDS_MAX {
-                        result.replayed.insert(letter.id.clone());
-                    }
                     window.add(decode(&self.run, letter, &mut unreadable));
                 }
                 if is_last {
@@ -261,8 +257,6 @@ impl Replayer<'_> {
             let next = start.as_ref().map(|start| &start.shard);
             self.send_window(shards, next).await?;
             if next.is_none() {
-                // Without this answer, the dead letters are marked one by one.
-                result.leaves_no_earlier = self.leaves_no_earlier().await.unwrap_or(false);
                 return Ok(());
             }
         }
@@ -278,22 +272,6 @@ impl Replayer<'_> {
             since,
         )
         .await
-    }
-
-    /// Whether all dead letters before the start of a replay by time are handled.
-    async fn leaves_no_earlier(&self) -> Result<bool, String> {
-        if self.order.letters.is_some() {
-            return Ok(false);
-        }
-        let handled = self.replays.state.handled(&self.run.source.pipe).await?;
-        if self.order.from <= handled.before {
-            return Ok(true);
-        }
-        let discards = self.discards(handled.before).await?;
-        let earlier = self.read(&discards, handled.before..self.order.from, None);
-        earlier
-            .try_all(|letter| ready(handled.contains(&letter.id)))
-            .await
     }
 
     /// The dead letters of a time in `onFailure`, and then the discarded records from `start` on.

@@ -1,6 +1,7 @@
 //! The stored values of tables and positions, and those of other releases.
 
 use anabranch_consumers::{LIST_LEASES, STORE_POSITIONS};
+use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use serde_json::{Value, json};
 
 use crate::support_test::State;
@@ -68,6 +69,32 @@ fn golden_values_are_read_and_written() {
         .expect("put");
     state.call(STORE_POSITIONS, &positions).expect("stored");
     assert_eq!(state.values, golden);
+}
+
+#[test]
+fn the_start_of_an_application_at_latest_outlasts_a_restart() {
+    let lease = |checkpoint: &str| {
+        let item = json!({ "k": { "S": "x" }, "n": { "N": "1" }, "leaseKey": { "S": "shardId-000000000000" }, "leaseCounter": { "N": "1" }, "checkpoint": { "S": checkpoint } });
+        json!({ "TableName": "app", "Item": item })
+    };
+    let time = Timestamp::from_secs(1_700_000_000);
+    let number = SequenceNumber::record(time, ShardId::FIRST, 0, time).to_string();
+    for is_listed_before_restart in [true, false] {
+        let mut state = State::restored(&[(b"tapp", DEFINITION)]);
+        state.now_secs = 2_000_000_000;
+        state.ok("PutItem", &lease("LATEST"));
+        state.ok(LIST_LEASES, &Value::Null);
+        state.ok("PutItem", &lease(&number));
+        if is_listed_before_restart {
+            state.ok(LIST_LEASES, &Value::Null);
+        }
+        state = state.restarted();
+        assert_eq!(
+            state.ok(LIST_LEASES, &Value::Null)[0]["began"],
+            2_000_000_000_000_u64
+        );
+        assert_eq!(state.values[&b"b"[..]], br#"{"app":2000000000000}"#[..]);
+    }
 }
 
 #[test]

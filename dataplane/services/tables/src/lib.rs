@@ -8,7 +8,7 @@
 //! | `tables` | lease tables | those of the DynamoDB API |
 //! | `fan_out_positions` | how far each enhanced fan-out consumer has read | `StorePositions` |
 //! | `pipe_state` | leases and positions of pipes, and console sign-outs | `ListPipeState`, `WritePipeState`, `UpdatePipe` |
-//! | `lease_listing` | none: it reads the other three | `ListLeases` |
+//! | `lease_listing` | `b`. It reads the other three | `ListLeases` |
 //!
 //! `stored_keys` keeps their keys apart, and `anabranch_state` replicates the values.
 

@@ -6,6 +6,7 @@
 //! f  consumer name  0  lease key                               position of an enhanced fan-out consumer
 //! f  0  token                                                  `ClientRequestToken` of a transaction
 //! p  name                                                      entry of the pipes' state, or a console sign-out
+//! b                                                            when the applications of the lease tables began
 //! ```
 //!
 //! `tables::key_text` gives the form of partition and sort keys. A key of another kind is kept, and has no effect.
@@ -18,6 +19,7 @@ const DEFINITION: u8 = b't';
 const ITEM: u8 = b'i';
 const POSITION: u8 = b'f';
 const PIPE_ENTRY: u8 = b'p';
+const FIRST_CHECKPOINTS: u8 = b'b';
 
 pub(crate) fn definition(table: &str) -> Bytes {
     [&[DEFINITION], table.as_bytes()].concat().into()
@@ -72,6 +74,10 @@ pub(crate) fn pipe_entry(name: &str) -> Bytes {
     [&[PIPE_ENTRY], name.as_bytes()].concat().into()
 }
 
+pub(crate) fn first_checkpoints() -> Bytes {
+    Bytes::from_static(&[FIRST_CHECKPOINTS])
+}
+
 /// What a key stands for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum StoredKey<'a> {
@@ -81,7 +87,7 @@ pub(crate) enum StoredKey<'a> {
     PipeEntry { name: &'a str },
 }
 
-/// `None` if the key is that of a token, or from a newer release.
+/// `None` if the key is that of a token or of the first checkpoints, or from a newer release.
 pub(crate) fn parse(key: &[u8]) -> Option<StoredKey<'_>> {
     let (&kind, rest) = key.split_first()?;
     let table = rest.split(|&byte| byte == 0).next()?;

@@ -57,7 +57,7 @@ impl LeaseListing {
             }
         }
 
-        self.first_checkpoints.observe(&of_tables, now);
+        let change = self.first_checkpoints.observe(&of_tables, values, now);
         let mut began = HashMap::new();
         for listed in &mut of_tables {
             let table = began.entry(listed.lease.application.clone());
@@ -69,7 +69,11 @@ impl LeaseListing {
         listed.splice(..0, of_tables);
         let body =
             serde_json::to_vec(&listed).map_err(|error| StateError::Failed(error.to_string()))?;
-        Ok(Output::without_changes(body.into()).into())
+        let output = Output {
+            body: body.into(),
+            changes: change.into_iter().collect(),
+        };
+        Ok(output.into())
     }
 }
 

@@ -194,6 +194,7 @@ mod tests {
             encryption_type: None,
             is_misrouted: None,
             omitted_copies: None,
+            copy_mark: None,
             explicit_hash_key: None,
         }
     }

@@ -114,6 +114,7 @@ async fn write(kinesis: &Kinesis, stream: &str, shards: i32) -> Result<(), Failu
             partition_key: Some("k".into()),
             explicit_hash_key: Some(hash_key.to_string().into()),
             data: Blob(Bytes::from_static(b"idle")),
+            ..PutRecordsRequestEntry::default()
         };
         let input = PutRecordsInput {
             records: hash_keys.iter().map(entry).collect(),

@@ -41,6 +41,7 @@ impl Payload {
             partition_key: Some(self.key()),
             explicit_hash_key: None,
             data: Blob(self.data()),
+            ..PutRecordsRequestEntry::default()
         }
     }
 

@@ -247,7 +247,7 @@ mod tests {
                 records: vec![record(bytes); 3],
                 next_shard_iterator: Some("A".repeat(length)),
                 millis_behind_latest: Some(0),
-                child_shards: None,
+                ..GetRecordsOutput::default()
             };
             for codec in CODECS {
                 for bytes in [0, 1, 1024] {

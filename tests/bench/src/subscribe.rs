@@ -271,6 +271,7 @@ async fn produce_batches(
             partition_key: Some(key),
             explicit_hash_key: None,
             data: shared.data(*due),
+            ..PutRecordsRequestEntry::default()
         }
     };
     while Instant::now() < shared.ends {

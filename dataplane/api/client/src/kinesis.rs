@@ -60,6 +60,7 @@ impl Operation {
     pub const STORE_POSITIONS: Self = Self::own("StorePositions");
     /// Takes the consumers of a mirror's source.
     pub const FAIL_OVER: Self = Self::own("FailOver");
+    pub const FIND_ORIGINAL: Self = Self::own("FindOriginal");
 
     /// Returns leases and positions of pipes.
     pub const LIST_PIPE_STATE: Self = Self::own(pipe_state::LIST_PIPE_STATE);

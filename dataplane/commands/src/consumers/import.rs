@@ -1,7 +1,8 @@
 //! `anabranch consumers import`: starts an application in the copy of a mirror, near its checkpoints at the source.
 //!
 //! The two streams have different shards, so no checkpoint here equals one there. But a copy arrives after its original. So an
-//! application skips nothing if it starts here before its oldest unprocessed record arrived there.
+//! application skips nothing if it starts here before its oldest unprocessed record arrived there, and before the first record
+//! that a producer has put here.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,9 +10,10 @@ use std::time::Duration;
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
 };
-use anabranch_client::{Kinesis, list_shards, rfc3339, stream_summary};
+use anabranch_client::{Kinesis, Operation, list_shards, rfc3339, stream_summary};
 use anabranch_crds::pipe::PipeSource;
 use anabranch_crds::{Manifests, Secrets};
+use anabranch_pipe_api::failover::{FindOriginalInput, FindOriginalOutput, LocalTime};
 use anabranch_pipe_api::pipe_state::MirrorProgress;
 use anabranch_pipes::{SourceClient, source_problem};
 use anabranch_status::shapes::{Consumer, ConsumerKind, Pipe};
@@ -121,7 +123,11 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
         .await
         .context("the source is not read in time: raise --wait")??;
 
-    let start = Timestamp((oldest.0 - MARGIN_MILLIS).max(0) / 1000 * 1000);
+    let searching = before_originals(&kinesis, &pipe, LocalTime(oldest.0 - MARGIN_MILLIS));
+    let start = tokio::time::timeout(args.wait, searching)
+        .await
+        .context("the copy is not read in time: raise --wait")??;
+    let start = Timestamp(start.0.max(0) / 1000 * 1000);
     let time = rfc3339(start).replace(".000", "");
     let checked = match expired {
         Some(shard) => Err(anyhow!(
@@ -158,6 +164,27 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
         ))?;
     }
     Ok(Outcome::Done)
+}
+
+/// Lowers `start` to the first record in the target of `mirror` that has not come from its source.
+async fn before_originals(
+    kinesis: &Kinesis,
+    mirror: &Pipe,
+    start: LocalTime,
+) -> anyhow::Result<LocalTime> {
+    let mut input = FindOriginalInput {
+        mirror_name: mirror.pipe_name.clone(),
+        stream_name: mirror.stream_name.clone(),
+        from: LocalTime::OLDEST,
+        until: Some(start),
+    };
+    loop {
+        let found: FindOriginalOutput = kinesis.call(Operation::FIND_ORIGINAL, &input).await?;
+        if found.is_complete {
+            return Ok(found.only_copies_until.min(start));
+        }
+        input.from = found.only_copies_until;
+    }
 }
 
 /// The mirror in whose target the application starts.

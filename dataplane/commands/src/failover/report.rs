@@ -98,7 +98,7 @@ pub(super) fn notes(plans: &[FailoverPlan]) -> Vec<String> {
     let one_way = |plan: &&FailoverPlan| plan.positions_at.is_some() && !plan.has_way_back;
     let note = |plan: &FailoverPlan| {
         format!(
-            "no mirror copies {} back to the other site, so its consumers can skip records that were put here before this command",
+            "no mirror copies {} back to the other site, so the records that are put here stay here",
             plan.stream_name
         )
     };

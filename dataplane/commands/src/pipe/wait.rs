@@ -45,7 +45,11 @@ pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
     for difference in target_differences(&pipe) {
         print_message(&format!("warning: {difference}"));
     }
-    let gaps = [possible_loss(&pipe), rejected_records(&pipe)];
+    let gaps = [
+        missed_records(&pipe),
+        possible_loss(&pipe),
+        rejected_records(&pipe),
+    ];
     let mut outcome = Outcome::Done;
     for gap in gaps.into_iter().flatten() {
         print_message(&format!("warning: {gap}"));
@@ -60,15 +64,16 @@ pub(crate) fn target_differences(pipe: &Pipe) -> impl Iterator<Item = &str> {
     differences.map(|difference| difference.message.as_str())
 }
 
-/// A sentence about expired records. For a mirror, it is about the last loss on either side since the mirror began or was moved.
+fn missed_records(pipe: &Pipe) -> Option<String> {
+    let expired = pipe.counts?.expired;
+    let records = counted(expired, "record");
+    let name = &pipe.pipe_name;
+    (expired > 0).then(|| format!("{records} expired or were purged before {name} read them"))
+}
+
+/// A sentence about the last loss on either side of a mirror, since it began or was moved.
 fn possible_loss(pipe: &Pipe) -> Option<String> {
-    let Some(mirror) = &pipe.mirror else {
-        let expired = pipe.counts?.expired;
-        let records = counted(expired, "record");
-        let name = &pipe.pipe_name;
-        return (expired > 0)
-            .then(|| format!("{records} expired or were purged before {name} read them"));
-    };
+    let mirror = pipe.mirror.as_ref()?;
     let time = |millis| rfc3339(Timestamp(millis));
     let since = mirror.copied_since.filter(|since| *since > 0);
     let extent = since.map(|since| format!(", and its copy is complete only from {}", time(since)));

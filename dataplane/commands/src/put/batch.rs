@@ -133,6 +133,7 @@ mod tests {
                 partition_key: Some(key.into()),
                 explicit_hash_key: None,
                 data: Blob::from(vec![b'x'; bytes]),
+                ..PutRecordsRequestEntry::default()
             },
             may_be_written: false,
         }

@@ -174,6 +174,7 @@ impl<'a> Entries<'a> {
             partition_key: Some(key.into()),
             explicit_hash_key: self.args.explicit_hash_key.as_deref().map(Into::into),
             data: blob,
+            ..PutRecordsRequestEntry::default()
         })
     }
 

@@ -75,6 +75,7 @@ fn as_record(found: FoundRecord) -> anyhow::Result<Record> {
         encryption_type: None,
         is_misrouted: None,
         omitted_copies: None,
+        copy_mark: None,
         explicit_hash_key: None,
     })
 }

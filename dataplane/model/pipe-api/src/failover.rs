@@ -6,19 +6,24 @@
 //!
 //! Consumers of one kind and name at two sites count as the same consumer. The sites never agree on anything: each stores a
 //! [`Role`] for the consumer, and learns that of the other site with the positions.
+//!
+//! An *original* is a record in the target of a mirror that has not come from its source.
 
 mod carried;
+mod late_copies;
 mod report;
 mod role;
 pub mod rules;
 mod time;
 mod timeline;
+#[cfg(test)]
+mod two_sites_test;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::carried::{CarriedConsumer, CarriedPositions};
 pub use self::report::{ConsumerDetail, ConsumerPosition, PositionReport, WayBack, Work};
-pub use self::role::{PositionKind, Role};
+pub use self::role::{Command, PositionKind, Role};
 pub use self::time::{LocalTime, SourceTime};
 
 /// `source-consumers/PIPE`: the [`CarriedPositions`] of a mirror.
@@ -44,6 +49,28 @@ pub struct StorePositionsInput {
     /// The mirror has asked for the report after this time.
     pub asked_at: LocalTime,
     pub report: PositionReport<SourceTime>,
+}
+
+/// Searches the target of a mirror for its oldest original. One call reads a bounded amount.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct FindOriginalInput {
+    pub mirror_name: String,
+    /// The target of the mirror.
+    pub stream_name: String,
+    /// The result of the previous call. The search begins no earlier than where the mirror's own search is.
+    pub from: LocalTime,
+    /// `None` searches the records that no opposite mirror has copied.
+    pub until: Option<LocalTime>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FindOriginalOutput {
+    /// No original has arrived before this time.
+    pub only_copies_until: LocalTime,
+    /// False if another call would get further.
+    pub is_complete: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

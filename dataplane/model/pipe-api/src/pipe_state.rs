@@ -293,6 +293,9 @@ pub struct MirrorProgress {
     /// The mirror returns the copies from its target that have arrived at the source before this time. It leaves out all others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub returns_copies_until: Option<i64>,
+    /// All records that arrived in the target before this time have come from the source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_copies_until: Option<i64>,
 }
 
 impl MirrorProgress {

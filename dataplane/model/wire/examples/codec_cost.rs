@@ -97,6 +97,7 @@ fn get_records(codec: Codec, stored: &[Blob]) -> Vec<u8> {
             is_encrypted: false,
             is_misrouted: false,
             omitted_copies: None,
+            copy_mark: None,
             explicit_hash_key: None,
         });
     }

@@ -45,6 +45,7 @@ fn record() -> Record {
         encryption_type: None,
         is_misrouted: None,
         omitted_copies: None,
+        copy_mark: None,
         explicit_hash_key: None,
     }
 }
@@ -62,7 +63,7 @@ fn get_records_at_the_end_of_an_open_shard() {
         ],
         next_shard_iterator: Some("AAAAAAAAAAE=".into()),
         millis_behind_latest: Some(0),
-        child_shards: None,
+        ..GetRecordsOutput::default()
     };
     assert_golden("get_records", &response);
 }

@@ -49,6 +49,19 @@ const STRICTER: &[(&str, &str)] = &[
     ),
     ("Record.AnabranchMisrouted made up", "only pipes receive it"),
     (
+        "GetRecordsOutput.AnabranchNextOrdinal made up",
+        "only mirrors receive it",
+    ),
+    ("Record.AnabranchCopyMark made up", "only pipes receive it"),
+    (
+        "PutRecordsRequestEntry.AnabranchCopyMark made up",
+        "only pipes send it",
+    ),
+    (
+        "PutRecordsRequestEntry.AnabranchCopiedAt made up",
+        "only pipes send it",
+    ),
+    (
         "Record.AnabranchExplicitHashKey made up",
         "only mirrors receive it",
     ),

@@ -132,6 +132,10 @@ impl SourceWatch {
         // Some servers apply an iterator to a later stream of the same name. So no time counts after that of the list, which was
         // still of the same stream.
         let finished_until = run.journal.ledger().finished_until();
+        if listed_at.is_ok() {
+            // Without a later record, only the next run sees what a purge has taken.
+            run.check_purge().await?;
+        }
         let checked = check_target(&run, &self.source.last()).await;
         self.store_witnesses().await?;
         if let Ok(listed_at) = listed_at {

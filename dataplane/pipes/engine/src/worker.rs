@@ -729,11 +729,10 @@ impl Worker {
             changed: Arc::default(),
         });
 
-        // The owner stores the origin. A mirror has none, because the sequence numbers of its source do not count records.
+        // The owner stores the origin. A mirror does that when it has reached its source.
         let has_origin = share.unwrap_or(0) == 0 && configured.pipe.source.is_none();
         let origin = has_origin.then(|| OriginTask {
-            pipe: name.clone(),
-            stream: configured.pipe.stream.clone(),
+            configured: Arc::clone(configured),
             lease: lease.clone(),
             state: self.state.clone(),
             services: Arc::clone(&self.services),

@@ -12,7 +12,7 @@ pub struct Source {
     pub pipe: String,
     pub stream_arn: String,
     pub region: String,
-    /// Only for a mirror of another Anabranch: the origin ID of its source, with which the copies are marked.
+    /// The origin ID with which copies in another stream are marked. `None` if the pipe makes new records.
     pub origin_id: Option<i64>,
 }
 

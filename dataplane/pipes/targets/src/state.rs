@@ -47,6 +47,9 @@ pub trait ShardStates: Debug + Send + Sync {
     /// Takes the copies of a mirror, before their batch counts as delivered.
     fn acknowledged(&self, _copies: &[AcknowledgedCopy]) {}
 
+    /// Counts copies that a stream has left out, because it has their records already.
+    fn returned(&self, _count: u64) {}
+
     async fn load(&self, shard_key: &str) -> Result<Option<StoredEntry>, DeliveryError>;
 
     async fn store(&self, shard_key: &str, state: Value) -> Result<(), DeliveryError>;

@@ -13,14 +13,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis, stream_summary};
-use anabranch_crds::pipe;
+use anabranch_crds::{DesiredPipe, pipe};
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::check_record::checksum;
 use anabranch_pipes_records::{
     Batch, Capabilities, DeliveryError, Source, Target, Unit, UserRecord,
 };
 use anabranch_wire::ErrorKind;
-use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
+use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
 use async_trait::async_trait;
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};
@@ -56,8 +56,8 @@ pub struct StreamTarget {
     keeps_key_order: AtomicBool,
     call_size: CallSize,
     remainders: Remainders,
-    /// Only for a mirror.
     states: Option<Arc<dyn ShardStates>>,
+    is_mirror: bool,
 }
 
 #[derive(Debug)]
@@ -100,13 +100,15 @@ impl StreamTarget {
             call_size: CallSize::new(),
             remainders: Remainders::default(),
             states: None,
+            is_mirror: false,
         }
     }
 
-    /// Passes all copies to [`ShardStates::acknowledged`].
+    /// Counts the returned copies in `states`. A mirror also passes the others to [`ShardStates::acknowledged`].
     #[must_use]
-    pub fn reporting_to(mut self, states: Arc<dyn ShardStates>) -> Self {
+    pub fn reporting_to(mut self, states: Arc<dyn ShardStates>, pipe: &DesiredPipe) -> Self {
         self.states = Some(states);
+        self.is_mirror = pipe.source.is_some();
         self
     }
 
@@ -145,11 +147,12 @@ impl StreamTarget {
         call: &[usize],
         pending: &mut Vec<usize>,
     ) -> Result<(), DeliveryError> {
-        let requests = call.iter().map(|index| entries[*index].request());
+        let chosen = call.iter().map(|index| &entries[*index]);
+        let requests = chosen.map(|entry| entry.request(&batch.records[entry.offset]));
         let input = PutRecordsInput {
             stream_name: Some(self.stream.clone()),
             records: requests.collect(),
-            wants_leadership: self.states.is_some().then_some(true),
+            wants_leadership: self.is_mirror.then_some(true),
             copied_from: batch.source.origin_id,
             ..PutRecordsInput::default()
         };
@@ -168,6 +171,9 @@ impl StreamTarget {
         self.keeps_key_order
             .store(order == KeyOrder::Kept, Ordering::Relaxed);
         if let Some(states) = &self.states {
+            states.returned(output.records.iter().filter(|it| is_returned(it)).count() as u64);
+        }
+        if let Some(states) = self.states.as_ref().filter(|_| self.is_mirror) {
             let sent = call.iter().zip(&input.records).zip(&output.records);
             let copies = sent.filter_map(|((index, request), result)| {
                 let original = &batch.records[entries[*index].offset];
@@ -186,7 +192,8 @@ impl StreamTarget {
 
         let (written, failed): (Vec<_>, Vec<_>) =
             call.iter().zip(&output.records).partition(|(_, result)| {
-                result.error_code.is_none() && result.sequence_number.is_some()
+                is_returned(result)
+                    || (result.error_code.is_none() && result.sequence_number.is_some())
             });
         pending.retain(|index| {
             written
@@ -256,7 +263,7 @@ impl Target for StreamTarget {
     async fn prepare(&self, source: &Source, _has_started: bool) -> Result<(), DeliveryError> {
         match &self.server {
             // A mirror can create its target, and watches it itself.
-            _ if self.states.is_some() => Ok(()),
+            _ if self.is_mirror => Ok(()),
             Server::Own(_) => self.refresh().await,
             Server::Other(server) => {
                 let describing = server.describe(&self.stream, &source.region);
@@ -442,6 +449,11 @@ impl OtherServer {
         let _ = self.client.set(client);
         Ok(output)
     }
+}
+
+/// Whether the stream has left out a copy, because the record has come from there.
+fn is_returned(result: &PutRecordsResultEntry) -> bool {
+    result.error_code.as_deref() == Some(PutRecordsResultEntry::RETURNED_COPY)
 }
 
 /// The region in a host of AWS, such as `kinesis.eu-central-1.amazonaws.com`.

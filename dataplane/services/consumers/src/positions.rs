@@ -93,6 +93,11 @@ impl SiteConsumers {
         decode(&key, self.entries.get(&key)?).ok()
     }
 
+    fn lease(&self, pipe: &str) -> Option<PipeLease> {
+        let key = format!("{LEASES}{pipe}");
+        decode(&key, self.entries.get(&key)?).ok()
+    }
+
     /// Whether a command has paused the pipe.
     pub fn has_pause(&self, pipe: &str) -> bool {
         self.entries.contains_key(&format!("{PAUSED}{pipe}"))
@@ -152,6 +157,7 @@ impl SiteConsumers {
             };
             // For some seconds after a failover, the phase of a pipe is still that of its standby.
             ConsumerPosition {
+                generation: self.lease(name).map(|lease| lease.generation),
                 role,
                 detail: if Role::is_standby(role, health.has_standby) {
                     ConsumerDetail::IsStandby
@@ -177,9 +183,10 @@ impl SiteConsumers {
 
     /// The position of a pipe that has not read since it was created or moved.
     fn position_at_start(&self, pipe: &str) -> ConsumerPosition {
-        let key = format!("{LEASES}{pipe}");
-        let lease: Option<PipeLease> = self.entries.get(&key).and_then(|it| decode(&key, it).ok());
-        let start = lease.and_then(|lease| start_time(&lease.start)).map(local);
+        let start = self
+            .lease(pipe)
+            .and_then(|lease| start_time(&lease.start))
+            .map(local);
         ConsumerPosition {
             processed_until: start,
             began: start,
@@ -194,6 +201,7 @@ impl SiteConsumers {
             let mirror =
                 (health.mirror.as_ref()).filter(|it| it.source_origin_id == Some(origin_id))?;
             Some(WayBack {
+                copied_since: mirror.copied_since.map(LocalTime),
                 copied_until: mirror.copied_until.map(LocalTime),
                 has_dead_letters: self.dead_letters(name) > 0,
                 has_dropped_records: health.filtered_records() + health.lost_records() > 0,

@@ -71,7 +71,10 @@ pub(crate) async fn execute(
     // Read the catalog again: a reshard may have set the creation time of a child shard, or closed the shard and added
     // its children. The catalog contains these changes before the log contains records that depend on them.
     let FoundShard { stream, shard } = find(services, &iterator)?;
-    let output = output_without_records(services, &stream, &shard, &batch, now);
+    let mut output = output_without_records(services, &stream, &shard, &batch, now);
+    output.next_ordinal = input
+        .mirror_target
+        .map(|_| batch.next.ordinal.cast_signed());
     let record_bytes = usize::try_from(batch.counted_bytes()).expect("the records are in memory");
     let bytes = RecordsEncoder::estimate(codec, batch.len(), record_bytes);
     let room = services.responses.admit(holder, bytes).await;
@@ -195,6 +198,7 @@ fn output_without_records(
         (Some(next), None)
     };
     GetRecordsOutput {
+        next_ordinal: None,
         records: Vec::new(),
         next_shard_iterator,
         millis_behind_latest: Some(records::millis_behind_latest(batch, now)),

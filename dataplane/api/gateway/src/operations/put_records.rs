@@ -4,9 +4,11 @@
 //! Source: <https://docs.aws.amazon.com/kinesis/latest/APIReference/API_PutRecords.html>
 
 use anabranch_domain::catalog::Stream;
-use anabranch_domain::copy_mark::OriginId;
-use anabranch_domain::{AccountId, ShardId};
-use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
+use anabranch_domain::copy_mark::{CopyMark, OriginId};
+use anabranch_domain::{AccountId, HashKey, ShardId};
+use anabranch_wire::shapes::{
+    PutRecordsInput, PutRecordsOutput, PutRecordsRequestEntry, PutRecordsResultEntry,
+};
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 use bytes::BytesMut;
 
@@ -21,7 +23,7 @@ pub(crate) async fn execute(
     services: &Services,
     sender: Option<Sender<'_>>,
     producer: Producer,
-    input: PutRecordsInput,
+    mut input: PutRecordsInput,
 ) -> Result<PutRecordsOutput, ApiError> {
     let snapshot = services.snapshot();
     let name = input.stream_name.as_deref();
@@ -30,6 +32,7 @@ pub(crate) async fn execute(
     let dry_run = input.dry_run;
     let wants_leadership = input.wants_leadership == Some(true);
     put::check_encryption(&stream, input.requires_encryption)?;
+    let returned = remove_returned_copies(services, &stream, &mut input);
     let records = validate(services, &stream, input)?;
     let encryption_key = put::key_for_records(services, &stream, records.len(), dry_run)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;
@@ -42,7 +45,46 @@ pub(crate) async fn execute(
             }
         }
     }
+    for place in returned {
+        let result = failed(
+            PutRecordsResultEntry::RETURNED_COPY,
+            "The stream has this record already.",
+        );
+        output.records.insert(place, result);
+        *output.failed_record_count.get_or_insert(0) += 1;
+    }
     Ok(output)
+}
+
+/// Removes the copies that have passed `stream`, and returns their indexes. A copy stays if it is so old that the stream no longer
+/// has its record, so an archive can be brought back.
+fn remove_returned_copies(
+    services: &Services,
+    stream: &Stream,
+    input: &mut PutRecordsInput,
+) -> Vec<usize> {
+    let Some(source) = input.copied_from.map(OriginId::from_number) else {
+        return Vec::new();
+    };
+    let own = OriginId::of(stream);
+    let kept_since = stream
+        .complete_since(services.now())
+        .as_millis()
+        .cast_signed();
+    let mut places = Vec::new();
+    for (place, entry) in std::mem::take(&mut input.records).into_iter().enumerate() {
+        let is_kept = entry.copied_at.is_none_or(|time| time.0 >= kept_since);
+        if source == own || (is_kept && own.is_origin_of(earlier_mark(&entry))) {
+            places.push(place);
+        } else {
+            input.records.push(entry);
+        }
+    }
+    places
+}
+
+fn earlier_mark(entry: &PutRecordsRequestEntry) -> Option<HashKey> {
+    entry.copy_mark.as_ref()?.parse().ok()
 }
 
 fn validate(
@@ -58,6 +100,7 @@ fn validate(
     let mut request_bytes = 0;
     let mut records = Vec::with_capacity(input.records.len());
     for (place, entry) in input.records.into_iter().enumerate() {
+        let earlier = CopyMark::of(earlier_mark(&entry));
         let mut record = put::parse_record(
             services,
             stream,
@@ -67,7 +110,7 @@ fn validate(
             RecordPlace::InBatch(place),
         )?;
         if let Some(origin) = origin {
-            record.record.explicit_hash_key = Some(origin.mark(record.hash_key));
+            record.record.explicit_hash_key = Some(origin.mark(record.hash_key, earlier));
         }
         request_bytes += record.record.data.len() as u64;
         records.push(record);

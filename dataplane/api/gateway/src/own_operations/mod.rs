@@ -24,7 +24,9 @@ use anabranch_pipe_api::check_record::CheckRecordInput;
 use anabranch_pipe_api::dead_letters::{
     DescribeReplayInput, HandleDeadLettersInput, ListDeadLettersInput,
 };
-use anabranch_pipe_api::failover::{DescribePositionsInput, FailOverInput, StorePositionsInput};
+use anabranch_pipe_api::failover::{
+    DescribePositionsInput, FailOverInput, FindOriginalInput, StorePositionsInput,
+};
 use anabranch_pipe_api::pipe_state::UpdatePipeInput;
 use anabranch_pipe_api::purge::DescribePurgeInput;
 use anabranch_status::SearchInput;
@@ -166,6 +168,11 @@ operations! {
             call.on_pipe(audit, OwnOperation::UpdatePipe.permission(), &input.pipe_name)
         },
         run: output(&failover::fail_over(services, access, &input).await?),
+    }
+    FindOriginal: Reads {
+        input: parse::<FindOriginalInput>(body),
+        needs: call.on_stream(Audit::Never, Action::ListStreamConsumers, &input.stream_name),
+        run: output(&failover::find_original(services, &input).await?),
     }
     GetManifests: Reads {
         input: parse(body).map(ManifestRequest::Get),

@@ -1,7 +1,7 @@
 //! Encodes stored records for `GetRecords` and `SubscribeToShard`.
 
 use anabranch_domain::catalog::{Shard, Stream};
-use anabranch_domain::copy_mark::{self, OriginId};
+use anabranch_domain::copy_mark::{self, CopyMark, OriginId};
 use anabranch_domain::sequence_number::SequenceNumberText;
 use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{ReadBatch, StoredRecord};
@@ -39,9 +39,9 @@ impl NumberTexts {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Recipient {
     Consumer,
-    /// A pipe is told which aggregates to skip. It cannot see their mark, because the API returns no explicit hash keys.
+    /// A pipe is told which aggregates to skip, and the marks of copies. The API of AWS returns no explicit hash keys.
     Pipe,
-    /// A mirror into this stream gets the explicit hash keys, and no copy from its own target.
+    /// A mirror into this stream gets the explicit hash keys and the marks, and no copy that has passed its own target.
     Mirror(OriginId),
 }
 
@@ -124,6 +124,11 @@ pub(crate) async fn encode(
                 Recipient::Consumer | Recipient::Pipe => None,
             },
             omitted_copies: is_omitted.then(|| render::count(omitted.count).into()),
+            copy_mark: (record.explicit_hash_key)
+                .filter(|key| {
+                    recipient != Recipient::Consumer && CopyMark::of(Some(*key)).is_some()
+                })
+                .map(HashKey::value),
         });
     }
     encoder.finish();

@@ -140,6 +140,12 @@ impl Purge {
         (self.last_arrival).unwrap_or_else(|| self.time.plus(CLOCK_SKEW_MAX))
     }
 
+    /// `None` unless the last purge has removed all records.
+    pub(super) fn emptied_at(&self) -> Option<Timestamp> {
+        let before = self.before.unwrap_or(Timestamp::EPOCH);
+        (self.last_arrival() > before).then_some(self.time)
+    }
+
     /// Covers the records of both purges. Two purges at the same time can be stored in either order.
     pub(super) fn merge(&self, other: &Self) -> Self {
         // The purge that knows more shards is the later one. Otherwise, the one with later records covers more closed shards.

@@ -249,6 +249,12 @@ impl Stream {
         (self.purge.as_ref()).map_or(purge.clone(), |last| purge.merge(last))
     }
 
+    /// Like [`Self::removed_before`], but after a purge of all records it is the time of that purge, and not of its last record.
+    pub fn complete_since(&self, now: Timestamp) -> Timestamp {
+        let emptied_at = self.purge.as_ref().and_then(Purge::emptied_at);
+        (self.removed_before(now)).max(emptied_at.unwrap_or(Timestamp::EPOCH))
+    }
+
     /// The last purge, and the drop of the records that arrived before `time`.
     pub fn drop_before(&self, time: Timestamp) -> Purge {
         let drop = Purge::dropping(self.uid, self.last_restore(), time);

@@ -3,6 +3,7 @@
 use anabranch_wire::versioned_json::decode;
 use serde::{Deserialize, Serialize};
 
+use super::late_copies::LatePeriods;
 use super::time::ClockOffset;
 use super::timeline::{Point, Timeline};
 use super::{
@@ -43,6 +44,8 @@ pub struct CarriedPositions {
     /// The first report without the last dead letters of the opposite mirror. Their replay has arrived at the source before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replayed_at: Option<SourceTime>,
+    #[serde(default, skip_serializing_if = "LatePeriods::is_empty")]
+    late_periods: LatePeriods,
 }
 
 /// A consumer of the source, as this site sees it.
@@ -50,14 +53,22 @@ pub struct CarriedPositions {
 pub struct CarriedConsumer {
     /// Its times are moments by the local clock. Only `start` is a position in the copy.
     pub position: ConsumerPosition,
-    /// The consumer has processed all records that arrived in the target before this time.
+    /// The consumer has processed all copies that arrived in the target before this time.
     pub start: LocalTime,
     /// When the source last knew the position.
     pub seen_at: LocalTime,
-    /// Whether the opposite mirror has left out records before `start`, and the consumer has not processed their replay.
-    pub may_lack_records: bool,
-    /// Whether an opposite mirror copies this site's own records to the source. Otherwise `start` says nothing about those.
-    pub has_way_back: bool,
+    /// It has also processed the originals from this time up to `start`, because an opposite mirror has brought them to the source.
+    pub originals_since: LocalTime,
+    /// The first original that the consumer may have had at neither site.
+    pub(super) unseen_original: Option<LocalTime>,
+}
+
+impl CarriedConsumer {
+    /// Takes the arrival time of the first original in the periods of [`unseen_periods`](super::rules::unseen_periods).
+    pub fn stop_at_original(&mut self, arrival: LocalTime) {
+        self.unseen_original = Some(arrival);
+        self.start = self.start.min(arrival);
+    }
 }
 
 /// The local clock has jumped ahead of that of the source, for example when this site returned. The records that wait for the opposite
@@ -78,6 +89,9 @@ struct FormerConsumer {
     start: LocalTime,
     seen_at: LocalTime,
     expires_at: LocalTime,
+    /// A stored entry may lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    originals_since: Option<LocalTime>,
 }
 
 impl CarriedPositions {
@@ -98,7 +112,12 @@ impl CarriedPositions {
         let jump = before
             .as_ref()
             .and_then(|it| it.jump_after(asked_at, &report));
+        let periods = before.as_ref().map(|it| it.late_periods.clone());
+        let mut late_periods = periods.unwrap_or_default();
         let before = before.filter(|before| before.report.origin_id == report.origin_id);
+        if before.is_none() {
+            late_periods.reopen(asked_at);
+        }
         if let Some(before) = &before {
             for consumer in &mut report.consumers {
                 before.complete(consumer);
@@ -113,8 +132,8 @@ impl CarriedPositions {
         });
 
         let continued = before.filter(|before| {
-            // The points from before the opposite mirror say nothing about the records that it brings.
-            let has_new_way_back = report.way_back.is_some() && before.report.way_back.is_none();
+            // The earlier points say nothing about the originals that a new or moved opposite mirror brings.
+            let has_new_way_back = way_back_since(&report) < way_back_since(&before.report);
             let has_clock_gone_back = asked_at < before.asked_at.minus(JITTER_MILLIS);
             before.generation == generation && !has_new_way_back && !has_clock_gone_back
         });
@@ -130,6 +149,68 @@ impl CarriedPositions {
             former: former.unwrap_or_default(),
             jump,
             replayed_at,
+            late_periods,
+        }
+    }
+
+    /// Notes that the mirror has copied the records that arrived at the source before `until`.
+    pub fn note_copied(&mut self, until: LocalTime, now: LocalTime) {
+        if now.millis_since(until) < COPY_LAG_MAX_MILLIS {
+            self.late_periods.close(until, now);
+        }
+        let offset = self.offset();
+        for consumer in &mut self.report.consumers {
+            if consumer
+                .began
+                .is_some_and(|it| offset.to_local(it) <= until)
+            {
+                consumer.began_in_copy.get_or_insert(self.report.time);
+            }
+        }
+    }
+
+    /// Notes that this site takes the consumers, so that its originals overtake the records that the mirror has yet to copy.
+    pub fn note_failover(&mut self, now: LocalTime) {
+        self.late_periods.open(self.asked_at, now);
+    }
+
+    /// Whether the mirror has yet to catch up after a failover.
+    pub fn expects_late_copies(&self) -> bool {
+        self.late_periods.is_open()
+    }
+
+    /// Whether a copy of this mirror can be older than an original before it. Both arguments are arrival times.
+    pub fn is_late(&self, copy: LocalTime, original: LocalTime) -> bool {
+        self.late_periods.is_late(copy, original)
+    }
+
+    /// Whether the source may have taken `pipe`, which runs here with the role `own`.
+    pub fn may_have_taken(&self, pipe: &str, own: Option<Role>, now: LocalTime) -> bool {
+        let Some(there) = self
+            .consumers()
+            .find(|it| it.position.is(PositionKind::Pipe, pipe))
+        else {
+            return false;
+        };
+        let there = there.position;
+        if Role::is_taken(there.role, own) {
+            // This site is about to stand by, unless it is a third one.
+            return self.report.way_back.is_some();
+        }
+        // A user who takes the pipe knows that the source does not run it.
+        let known_at = own
+            .and_then(|it| it.placed_at)
+            .filter(|it| *it > self.asked_at);
+        let is_silent = now.millis_since(self.asked_at) > COPY_LAG_MAX_MILLIS;
+        there.is_standby() && is_silent && known_at.is_none()
+    }
+
+    /// The opposite mirror has left out no original that arrived from this time on, apart from its dead letters.
+    pub fn originals_since(&self) -> LocalTime {
+        match way_back_since(&self.report) {
+            SourceTime(i64::MAX) => LocalTime::NEVER,
+            SourceTime(0) => LocalTime::OLDEST,
+            time => self.offset().to_local(time).plus(MARGIN_MILLIS),
         }
     }
 
@@ -168,6 +249,7 @@ impl CarriedPositions {
                     start: carried.start,
                     seen_at: carried.seen_at,
                     expires_at: asked_at.plus(FORMER_KEPT_MILLIS),
+                    originals_since: Some(carried.originals_since),
                 }
             }));
         }
@@ -183,9 +265,11 @@ impl CarriedPositions {
         former.find(|it| it.consumer.is(consumer.kind, &consumer.name))
     }
 
-    /// Gives `consumer` its last known position, if the source cannot tell it now.
+    /// Gives `consumer` what only the mirror knows, and its last known position if the source cannot tell it now.
     fn complete(&self, consumer: &mut Reported) {
         let known = self.report.find(consumer.kind, &consumer.name);
+        let with_same_start = known.filter(|known| known.began == consumer.began);
+        consumer.began_in_copy = with_same_start.and_then(|known| known.began_in_copy);
         if let Some(known) = known.filter(|_| consumer.processed_until.is_none()) {
             consumer.processed_until = known.processed_until;
             let measured_at = known.measured_at.unwrap_or(self.report.time);
@@ -224,19 +308,24 @@ impl CarriedPositions {
                 position: former.consumer.with_times(to_local),
                 start: former.start,
                 seen_at: former.seen_at,
-                may_lack_records: false,
-                has_way_back: false,
+                originals_since: former.originals_since.unwrap_or(LocalTime::NEVER),
+                unseen_original: None,
             };
         }
         let position = consumer.processed_until;
         let local = position.and_then(|position| self.timeline.translate(position));
         let start = local.map(|local| local.minus(MARGIN_MILLIS));
+        let lacks_dead_letters = self.has_dead_letters_on_way_back() || position < self.replayed_at;
         CarriedConsumer {
             position: consumer.with_times(to_local),
             start: start.unwrap_or(LocalTime::OLDEST).max(LocalTime::OLDEST),
             seen_at: consumer.measured_at.map_or(self.asked_at, to_local),
-            may_lack_records: self.has_dead_letters_on_way_back() || position < self.replayed_at,
-            has_way_back: self.report.way_back.is_some(),
+            unseen_original: None,
+            originals_since: if lacks_dead_letters {
+                LocalTime::NEVER
+            } else {
+                self.originals_since()
+            },
         }
     }
 
@@ -279,11 +368,19 @@ impl CarriedPositions {
     }
 }
 
+/// The time from which the opposite mirror copies all originals. The latest possible one if there is no such time.
+fn way_back_since(report: &Report) -> SourceTime {
+    let complete = report.way_back.filter(|it| !it.has_dropped_records);
+    complete.map_or(SourceTime(i64::MAX), |way_back| {
+        way_back.copied_since.unwrap_or(SourceTime(0))
+    })
+}
+
 /// What a report proves about a consumer that has processed all records before `report.time`. `None` if it proves nothing.
 ///
 /// Each copy that arrived in the target before `asked_at` has an original from before the report, so the consumer has processed it.
-/// But the target can also have records of its own, such as those of an outage. The consumer has seen only those that the
-/// opposite mirror had copied by then.
+/// But the target can also have originals, such as those of an outage. The consumer has seen only those that the opposite mirror
+/// had copied by then.
 fn point(asked_at: LocalTime, report: &Report, jump: Option<ClockJump>) -> Option<Point> {
     let mut local = asked_at;
     if let Some(way_back) = report.way_back {

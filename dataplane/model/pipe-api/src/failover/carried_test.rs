@@ -15,6 +15,7 @@ fn report(now: i64, copied_back: Option<i64>, processed: Option<i64>) -> Report 
         origin_id: 7,
         time: at_source(now),
         way_back: copied_back.map(|until| WayBack {
+            copied_since: None,
             copied_until: Some(at_source(until)),
             has_dead_letters: false,
             has_dropped_records: false,
@@ -89,6 +90,7 @@ fn a_rebuilt_site_stands_by_and_a_third_site_does_not() {
         let mut report = report(100, copied_back, Some(100));
         report.consumers[0].role = Some(Role {
             failover: 1,
+            command: None,
             taken_from: Some(1),
             placed_at: None,
             standby_since: None,
@@ -134,6 +136,7 @@ fn the_positions_in_a_lost_stream_count_until_a_failover_or_for_a_day() {
     let mut failed_over = of_new_stream(300);
     failed_over.consumers[0].role = Some(Role {
         failover: 1,
+        command: None,
         taken_from: None,
         placed_at: None,
         standby_since: None,
@@ -157,6 +160,7 @@ fn a_standby_consumer_does_not_pass_records_while_the_opposite_mirror_has_not_re
         report.without_way_back_at = (!has_mirror).then_some(report.time);
         report.consumers[0].role = Some(Role {
             failover: 1,
+            command: None,
             taken_from: Some(1),
             placed_at: None,
             standby_since: None,
@@ -202,6 +206,7 @@ fn a_jump_of_the_clock_outlasts_an_unknown_lag_and_a_move_of_the_mirror() {
     let before = carried([report(200, Some(199), Some(200))]);
     let mut unknown = report(900, None, Some(900));
     unknown.way_back = Some(WayBack {
+        copied_since: None,
         copied_until: None,
         has_dead_letters: false,
         has_dropped_records: false,
@@ -267,6 +272,25 @@ fn a_consumer_lacks_the_dead_letters_of_the_opposite_mirror_until_it_has_process
         report(300, Some(299), Some(200)),
         report(301, Some(300), Some(201)),
     ];
-    let lacks = |count| billing(&carried(reports[..count].to_vec())).may_lack_records;
+    let lacks =
+        |count| billing(&carried(reports[..count].to_vec())).originals_since == LocalTime::NEVER;
     assert_eq!([1, 2, 3, 4].map(lacks), [true, true, true, false]);
+}
+
+#[test]
+fn a_pipe_may_be_taken_while_the_site_of_its_twin_is_silent() {
+    let may_be_taken = |detail, own: Option<Role>, now: i64| {
+        let mut report = report(100, Some(100), None);
+        report.consumers = vec![ConsumerPosition {
+            detail,
+            ..ConsumerPosition::new(PositionKind::Pipe, "table")
+        }];
+        carried([report]).may_have_taken("table", own, LocalTime(now * 1_000))
+    };
+    let taken_at = |seconds: i64| Some(Role::active(None, None, 7, LocalTime(seconds * 1_000)));
+    assert!(may_be_taken(ConsumerDetail::IsStandby, None, 200));
+    assert!(may_be_taken(ConsumerDetail::IsStandby, taken_at(50), 200));
+    assert!(!may_be_taken(ConsumerDetail::IsStandby, taken_at(150), 200));
+    assert!(!may_be_taken(ConsumerDetail::IsStandby, None, 105));
+    assert!(!may_be_taken(ConsumerDetail::Ordinary, None, 200));
 }

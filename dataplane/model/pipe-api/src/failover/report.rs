@@ -39,6 +39,7 @@ impl<Time> PositionReport<Time> {
         let has_taken_consumer = roles.any(|role| role.taken_from == Some(target_id));
         if has_taken_consumer && self.without_way_back_at.is_none() {
             self.way_back.get_or_insert(WayBack {
+                copied_since: None,
                 copied_until: None,
                 has_dead_letters: false,
                 has_dropped_records: false,
@@ -52,6 +53,9 @@ impl<Time> PositionReport<Time> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct WayBack<Time> {
+    /// The mirror may have left out earlier records, for example because it was moved. A report may lack it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copied_since: Option<Time>,
     pub copied_until: Option<Time>,
     /// Whether the mirror has dead letters that are neither replayed nor discarded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -74,8 +78,14 @@ pub struct ConsumerPosition<Time = LocalTime> {
     /// The consumer may have skipped the records before this time, because it did not exist yet. `None` if that is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub began: Option<Time>,
+    /// When the mirror had copied the records from before `began`. Only the mirror sets this member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub began_in_copy: Option<Time>,
     #[serde(default = "Work::unknown", skip_serializing_if = "Work::is_unknown")]
     pub work: Work<Time>,
+    /// Only for a pipe: the generation of its lease, which names its checkpoints in a database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generation: Option<u64>,
     pub role: Option<Role<Time>>,
     pub detail: ConsumerDetail,
 }
@@ -122,7 +132,9 @@ impl<Time> ConsumerPosition<Time> {
             processed_until: None,
             measured_at: None,
             began: None,
+            began_in_copy: None,
             work: Work::Unknown,
+            generation: None,
             role: None,
             detail: ConsumerDetail::Ordinary,
         }
@@ -147,12 +159,15 @@ impl<Time: Copy> ConsumerPosition<Time> {
             processed_until: self.processed_until.map(&convert),
             measured_at: self.measured_at.map(&convert),
             began: self.began.map(&convert),
+            began_in_copy: self.began_in_copy.map(&convert),
             work: match self.work {
                 Work::Unknown => Work::Unknown,
                 known => known.until().map(&convert).into(),
             },
+            generation: self.generation,
             role: self.role.map(|role| Role {
                 failover: role.failover,
+                command: role.command,
                 taken_from: role.taken_from,
                 placed_at: role.placed_at.map(&convert),
                 standby_since: role.standby_since.map(&convert),

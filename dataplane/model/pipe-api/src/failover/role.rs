@@ -31,8 +31,11 @@ impl fmt::Display for PositionKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Role<Time = LocalTime> {
-    /// Each failover of the consumer has a greater number than all that its site knows of.
+    /// Counts the failovers of the consumer. Each has a greater number than all that its site knows of.
     pub failover: u64,
+    /// `None` if this site stands by. A stored role may lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<Command>,
     /// The origin ID of the stream from which this site has taken the consumer. `None` if this site stands by.
     pub taken_from: Option<i64>,
     /// When this site last made sure that the consumer lacks no record before its position. A stored role may lack it.
@@ -41,6 +44,16 @@ pub struct Role<Time = LocalTime> {
     /// When this site learnt that it stands by. A stored role may lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby_since: Option<Time>,
+}
+
+/// The command that has made a consumer active. It orders two failovers that do not know of each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Command {
+    /// The number of the other site's role, as far as the command knew it.
+    known_failover: u64,
+    /// By the clock of the command's site. It is never converted, so both sites compare the same values.
+    wall_clock_millis: i64,
 }
 
 impl<Time> Role<Time> {
@@ -62,7 +75,7 @@ impl Role {
     pub fn stored(entries: &PipeEntries, key: &str) -> Option<Self> {
         let mut role: Self = decode(key, entries.get(key)?).ok()?;
         if role.is_active() {
-            // The number of a failover is at least its time.
+            // The format without `PlacedAt` has the time of the failover as its number.
             let taken_at = LocalTime::from_millis(role.failover);
             role.placed_at.get_or_insert(taken_at);
         }
@@ -76,17 +89,36 @@ impl Role {
 
     /// Whether the last failover of a consumer was to this site.
     pub fn is_taken(own: Option<Self>, source: Option<Self>) -> bool {
-        let taken_there = source.filter(Self::is_active);
-        own.is_some_and(|own| own.is_active() && own.failover > number(taken_there))
+        match (own.filter(Self::is_active), source.filter(Self::is_active)) {
+            (Some(own), Some(source)) => own.is_after(source),
+            (own, _) => own.is_some(),
+        }
+    }
+
+    /// Orders the active roles of the two sites. A wrong clock matters only if neither command knew of the other, and the next
+    /// command corrects that.
+    fn is_after(self, other: Self) -> bool {
+        match (self.command, other.command) {
+            (Some(own), Some(theirs))
+                if own.known_failover < other.failover && theirs.known_failover < self.failover =>
+            {
+                let by_clock = own.wall_clock_millis.cmp(&theirs.wall_clock_millis);
+                by_clock
+                    .then(self.taken_from.cmp(&other.taken_from))
+                    .is_gt()
+            }
+            _ => self.failover > other.failover,
+        }
     }
 
     /// The role with which this site takes a consumer from the stream `source_id`.
-    ///
-    /// The time `now` orders two failovers that do not know of each other. A wrong clock only lets the other one prevail.
     pub fn active(own: Option<Self>, source: Option<Self>, source_id: i64, now: LocalTime) -> Self {
-        let next = number(own).max(number(source)).saturating_add(1);
         Self {
-            failover: next.max(now.0.unsigned_abs()),
+            failover: number(own).max(number(source)).saturating_add(1),
+            command: Some(Command {
+                known_failover: number(source),
+                wall_clock_millis: now.0,
+            }),
             taken_from: Some(source_id),
             placed_at: Some(now),
             standby_since: None,
@@ -95,15 +127,12 @@ impl Role {
 
     /// The role of this site after the source has taken the consumer as `taken`. `None` if this site has taken it back.
     pub fn standby(own: Option<Self>, taken: Self, now: LocalTime) -> Option<Self> {
-        let standby = own.filter(|own| !own.is_active());
-        if taken.failover <= number(own) {
-            return standby.filter(|own| own.failover == taken.failover);
-        }
-        Some(Self {
-            failover: taken.failover,
+        Self::is_taken(Some(taken), own).then(|| Self {
+            failover: taken.failover.max(number(own)),
+            command: None,
             taken_from: None,
             placed_at: own.and_then(|own| own.placed_at),
-            standby_since: standby.and_then(|own| own.standby_since).or(Some(now)),
+            standby_since: own.and_then(|own| own.standby_since).or(Some(now)),
         })
     }
 }
@@ -130,6 +159,10 @@ mod tests {
         let without_times = json!({ "Failover": 2, "TakenFrom": 7 });
         let active = json!({ "Failover": 2, "TakenFrom": 7, "PlacedAt": 2 });
         assert_eq!(read(without_times), active);
+        let command = json!({ "KnownFailover": 0, "WallClockMillis": 5 });
+        let first = json!({ "Failover": 1, "Command": command, "TakenFrom": 7, "PlacedAt": 5 });
+        assert_eq!(json!(Role::active(None, None, 7, LocalTime(5))), first);
+        assert_eq!(read(first.clone()), first);
     }
 
     #[test]
@@ -175,5 +208,29 @@ mod tests {
         assert_eq!(Role::standby(Some(second), first, NOW), None);
         assert!(Role::is_taken(Some(second), Some(first)));
         assert!(Role::standby(Some(first), second, NOW).is_some());
+    }
+
+    #[test]
+    fn repeating_a_command_does_not_outrank_a_later_one() {
+        let once = Role::active(None, None, 1, LocalTime(100));
+        let twice = Role::active(Some(once), None, 1, LocalTime(110));
+        let called_off = Role::active(None, None, 2, LocalTime(200));
+        assert!(Role::is_taken(Some(called_off), Some(twice)));
+        assert!(!Role::is_taken(Some(twice), Some(called_off)));
+    }
+
+    #[test]
+    fn a_command_that_knows_of_another_prevails_whatever_the_clocks_show() {
+        let ahead = Role::active(None, None, 1, LocalTime(9_000));
+        let without_command = Role {
+            failover: 9_000,
+            command: None,
+            ..ahead
+        };
+        for earlier in [ahead, without_command] {
+            let later = Role::active(None, Some(earlier), 2, LocalTime(100));
+            assert!(Role::is_taken(Some(later), Some(earlier)));
+            assert!(!Role::is_taken(Some(earlier), Some(later)));
+        }
     }
 }

@@ -1,13 +1,11 @@
 //! Decides where a consumer continues, and what a failover does with it. Pure.
 //!
 //! A consumer can exist at both sites, and then has two positions. Each position claims that the consumer has had all earlier
-//! records, so the later one is right if both claims are. Two kinds of consumers claim too much:
-//!
-//! * One that has never worked, such as a queue that Git creates at both sites. Its position is only where it was created.
-//! * One that has begun after the position of its twin, such as an application that a rebuilt site starts at `LATEST`. Neither of
-//!   the two has had the records in between.
+//! records. [`Standing`] says how far such a claim can be trusted, and [`movement`] chooses between the two.
 //!
 //! **Invariant:** a consumer never passes a record that it has not had. It goes back behind its own work only to get such a record.
+
+use std::ops::Range;
 
 use super::{
     CarriedConsumer, ConsumerDetail, ConsumerPosition, FailoverAction, LocalTime, PositionKind,
@@ -62,26 +60,56 @@ pub enum Obstacle {
     Paused,
 }
 
+/// What the position of a consumer at one site is worth.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    /// It has no position, such as an application that still waits at `LATEST`.
+    Unstarted,
+    /// It has begun after records that its older twin has yet to process, such as an application that a rebuilt site starts at
+    /// `LATEST`. Neither of the two has had those records.
+    BegunLate,
+    /// It has never worked, such as a queue that Git creates at both sites. Its position is only where it was created.
+    Idle,
+    /// A failover has vouched for its position, and it has not worked since it was last moved.
+    Placed,
+    Worked,
+}
+
 impl ConsumerPosition {
-    /// Whether a failover has vouched for the position. The role of an earlier consumer with the same name does not count.
+    /// The role of an earlier consumer with the same name does not count.
     fn is_placed(&self) -> bool {
         let placed_at = self.role.and_then(|role| role.placed_at);
         placed_at.is_some() && placed_at >= self.began
     }
 
-    /// Whether the position says what the consumer has processed.
-    fn has_history(&self) -> bool {
-        self.work != Work::None || self.is_placed()
+    /// Whether the consumer is younger than its `twin`, and no failover has checked what lies before its start.
+    fn is_newcomer(&self, twin: &Self) -> bool {
+        self.began > twin.began && !self.is_placed()
     }
 
-    /// Whether this consumer has begun after records that the `older` one has yet to process.
-    fn leaves_gap_after(&self, older: &Self) -> bool {
+    /// The standing without regard to a twin.
+    fn own_standing(&self) -> Standing {
+        match (self.work, self.is_placed(), self.processed_until) {
+            (Work::Until(_) | Work::Unknown, _, _) => Standing::Worked,
+            (Work::None, true, _) => Standing::Placed,
+            (Work::None, false, Some(_)) => Standing::Idle,
+            (Work::None, false, None) => Standing::Unstarted,
+        }
+    }
+
+    fn has_history(&self) -> bool {
+        matches!(self.own_standing(), Standing::Placed | Standing::Worked)
+    }
+
+    /// `skipped` has the records of this site's stream from the position of `twin` to the start of this consumer.
+    fn standing(&self, twin: &Self, skipped: Range<Option<LocalTime>>) -> Standing {
         // No manifest creates a lease table, so somebody wants the records of an application that has not worked yet.
-        let is_waiting = older.has_history() || older.kind == PositionKind::Application;
-        is_waiting
-            && !self.is_placed()
-            && self.began > older.began
-            && self.began > older.processed_until
+        let are_wanted = twin.kind == PositionKind::Application || twin.has_history();
+        if self.is_newcomer(twin) && are_wanted && !skipped.is_empty() {
+            Standing::BegunLate
+        } else {
+            self.own_standing()
+        }
     }
 
     /// Whether a move to `time` would undo work in some shard. A queue forgets no acknowledgement when it moves forward.
@@ -91,50 +119,61 @@ impl ConsumerPosition {
     }
 }
 
+/// The periods in which this site can have originals that the consumer has had at neither site, the earlier one first. The other
+/// rules rely on the caller to search them, and to [stop at the first original](CarriedConsumer::stop_at_original).
+pub fn unseen_periods(
+    source: &CarriedConsumer,
+    local: Option<&ConsumerPosition>,
+) -> Vec<Range<LocalTime>> {
+    let uncopied_until = source.start.min(source.originals_since);
+    let mut periods = Vec::new();
+    let Some(local) = local.filter(|local| local.has_history()) else {
+        periods.push(LocalTime::OLDEST..uncopied_until);
+        return periods;
+    };
+    if let Some(began) = local.began.filter(|_| local.is_newcomer(&source.position)) {
+        periods.push(LocalTime::OLDEST..uncopied_until.min(began));
+        periods.push(source.start..began);
+    }
+    periods.push(local.processed_until.unwrap_or(LocalTime::OLDEST)..uncopied_until);
+    periods
+}
+
 /// How `local` gets to the position of `source`.
 pub fn movement(source: &CarriedConsumer, local: &ConsumerPosition) -> Movement {
+    use Standing::{BegunLate, Idle, Placed, Unstarted, Worked};
+
     let there = &source.position;
+    let began_there = there.began_in_copy.or(Some(LocalTime::NEVER));
+    let unseen_original = source.unseen_original.unwrap_or(LocalTime::NEVER);
+    let wanted_there = there.processed_until.min(Some(unseen_original));
+    let here = local.standing(there, wanted_there..local.began);
+    let there = there.standing(local, local.processed_until..began_there);
     let is_behind = local.processed_until < Some(source.start);
-    if local.leaves_gap_after(there) {
-        return Movement::Anywhere;
-    }
-    // An application that still waits at `LATEST` has no position to keep.
-    let has_position = local.processed_until.is_some() || local.has_history();
-    if has_position && there.leaves_gap_after(local) {
-        return Movement::Stay;
-    }
-    if source.may_lack_records && is_behind && (local.has_history() || local.role.is_some()) {
-        return Movement::Stay;
-    }
-    // Producers write to this site since the failover, and the source has not got their records.
-    let is_active = local.is_placed() && local.role.is_some_and(|role| role.is_active());
-    if is_active && !source.has_way_back {
-        return Movement::Stay;
-    }
-    match (local.has_history(), there.has_history()) {
-        (false, true) => Movement::Anywhere,
-        (false, false) if !is_behind || local.processed_until.is_none() => Movement::Anywhere,
-        // A source that has only followed this site must not undo a reset here.
-        (true, true)
-            if is_behind && there.work != Work::None && !local.has_worked_beyond(source.start) =>
-        {
+    match (here, there) {
+        (Unstarted | BegunLate, _) | (Idle, Placed | Worked) => Movement::Anywhere,
+        // The earlier of two idle twins skips nothing.
+        (Idle, Unstarted | Idle) if !is_behind => Movement::Anywhere,
+        (Placed | Worked, Worked) if is_behind && !local.has_worked_beyond(source.start) => {
             Movement::Forward
         }
-        _ => Movement::Stay,
+        // A source that has only followed this site must not undo a reset here.
+        (Idle | Placed | Worked, _) => Movement::Stay,
     }
 }
 
 /// Whether `local`, which stands by, moves to the position of `source` now.
 pub fn follows(source: &CarriedConsumer, local: &ConsumerPosition) -> bool {
-    let movement = movement(source, local);
     match local.processed_until {
-        Some(time) => time < source.start.minus(FOLLOW_AFTER_MILLIS) && movement != Movement::Stay,
+        Some(time) => {
+            time < source.start.minus(FOLLOW_AFTER_MILLIS)
+                && movement(source, local) != Movement::Stay
+        }
         // An application that starts before the failover must not start at `LATEST`.
         None => {
             local.kind == PositionKind::Application
                 && local.detail != ConsumerDetail::IsAmbiguous
-                && !local.has_history()
-                && movement == Movement::Anywhere
+                && local.own_standing() == Standing::Unstarted
         }
     }
 }
@@ -161,7 +200,19 @@ pub fn action(source: &CarriedConsumer, twin: Twin<'_>) -> Result<FailoverAction
     if is_ambiguous && !is_taken {
         return Err(Obstacle::Ambiguous);
     }
+    // A worker that starts would begin at `LATEST` in each shard without a checkpoint.
+    let lacks_checkpoint = local.kind == PositionKind::Application
+        && local.processed_until.is_none()
+        && source.position.processed_until.is_some()
+        && !is_taken;
     match (movement(source, local), twin) {
+        (Movement::Stay, Twin::Found(_)) if lacks_checkpoint && !there.is_newcomer(local) => {
+            Ok(FailoverAction::Move)
+        }
+        // A consumer that this site has taken would only creep from one original to the next.
+        (Movement::Forward, _) if is_taken && source.unseen_original.is_some() => {
+            Ok(FailoverAction::Keep)
+        }
         (Movement::Anywhere, Twin::Running(_)) => Err(Obstacle::Running),
         (Movement::Anywhere | Movement::Forward, Twin::Found(_)) => Ok(FailoverAction::Move),
         _ if is_taken => Ok(FailoverAction::Keep),
@@ -191,6 +242,7 @@ mod tests {
         ConsumerPosition {
             processed_until: Some(at(position)),
             began: Some(at(began)),
+            began_in_copy: Some(at(began)),
             work: Work::None,
             ..ConsumerPosition::new(kind, "billing")
         }
@@ -214,8 +266,8 @@ mod tests {
         CarriedConsumer {
             start: position.processed_until.unwrap_or(LocalTime::OLDEST),
             seen_at: at(100),
-            may_lack_records: false,
-            has_way_back: true,
+            originals_since: LocalTime::OLDEST,
+            unseen_original: None,
             position,
         }
     }
@@ -251,23 +303,35 @@ mod tests {
     }
 
     #[test]
-    fn a_consumer_does_not_pass_the_dead_letters_of_the_opposite_mirror() {
+    fn only_a_trusted_position_vouches_for_the_originals_before_it() {
         let source = CarriedConsumer {
-            may_lack_records: true,
-            ..carried(taken(worked(Queue, 10, 900), 30))
+            originals_since: at(500),
+            ..carried(worked(Queue, 10, 900))
         };
-        assert_eq!(movement(&source, &worked(Queue, 0, 20)), Stay);
-        assert!(!follows(&source, &worked(Queue, 0, 20)));
+        for (local, expected) in [
+            (None, vec![(0, 500)]),
+            (Some(idle(Queue, 0, 50)), vec![(0, 500)]),
+            (Some(worked(Queue, 40, 50)), vec![(0, 40), (50, 500)]),
+            (Some(worked(Queue, 0, 50)), vec![(50, 500)]),
+            (Some(taken(idle(Queue, 40, 50), 45)), vec![(50, 500)]),
+        ] {
+            let periods = unseen_periods(&source, local.as_ref()).into_iter();
+            let seconds = periods
+                .filter(|it| !it.is_empty())
+                .map(|it| (it.start.0 / 1_000, it.end.0 / 1_000));
+            assert_eq!(seconds.collect::<Vec<_>>(), expected);
+        }
     }
 
     #[test]
-    fn a_repeated_failover_passes_no_record_that_only_this_site_has() {
-        let source = CarriedConsumer {
-            has_way_back: false,
-            ..carried(worked(Queue, 0, 900))
+    fn an_application_with_a_shard_at_latest_is_moved_unless_it_runs() {
+        let source = carried(worked(Application, 0, 20));
+        let local = ConsumerPosition {
+            processed_until: None,
+            ..worked(Application, 10, 90)
         };
-        assert_eq!(movement(&source, &taken(idle(Queue, 10, 20), 30)), Stay);
-        assert_eq!(movement(&source, &taken(worked(Queue, 10, 50), 30)), Stay);
+        assert_eq!(action(&source, Twin::Found(&local)), Ok(Move));
+        assert_eq!(action(&source, Twin::Running(&local)), Ok(Activate));
     }
 
     #[test]

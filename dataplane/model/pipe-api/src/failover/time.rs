@@ -17,6 +17,8 @@ pub(super) struct ClockOffset(pub(super) i64);
 impl LocalTime {
     /// Stands for the oldest record.
     pub const OLDEST: Self = Self(0);
+    /// Is later than every record.
+    pub const NEVER: Self = Self(i64::MAX);
 
     pub const fn from_millis(millis: u64) -> Self {
         Self(millis.cast_signed())

@@ -30,6 +30,7 @@ pub struct BorrowedRecord<'a> {
     pub is_misrouted: bool,
     pub explicit_hash_key: Option<u128>,
     pub omitted_copies: Option<i64>,
+    pub copy_mark: Option<u128>,
 }
 
 /// Appends a response to a buffer, and fills its list `Records` one by one.
@@ -110,7 +111,8 @@ impl<'a> RecordsEncoder<'a> {
             + usize::from(record.is_encrypted)
             + usize::from(record.is_misrouted)
             + usize::from(record.explicit_hash_key.is_some())
-            + usize::from(record.omitted_copies.is_some());
+            + usize::from(record.omitted_copies.is_some())
+            + usize::from(record.copy_mark.is_some());
         writer.separate(self.pushed == 0);
         writer.begin_map(3 + optional_members);
         writer.text("SequenceNumber");
@@ -133,6 +135,9 @@ impl<'a> RecordsEncoder<'a> {
         }
         if let Some(count) = record.omitted_copies {
             next_member(&mut writer, "AnabranchOmittedCopies").integer(count);
+        }
+        if let Some(mark) = record.copy_mark {
+            next_member(&mut writer, "AnabranchCopyMark").text(&mark.to_string());
         }
         writer.end_map();
         writer
@@ -164,6 +169,7 @@ mod tests {
             is_misrouted: number % 5 == 1,
             explicit_hash_key: (number % 7 == 1).then_some(u128::MAX),
             omitted_copies: (number % 11 == 1).then_some(300),
+            copy_mark: (number % 13 == 1).then_some(u128::MAX),
         }
     }
 
@@ -177,6 +183,7 @@ mod tests {
             is_misrouted: record.is_misrouted.then_some(true),
             explicit_hash_key: record.explicit_hash_key.map(|key| key.to_string().into()),
             omitted_copies: record.omitted_copies,
+            copy_mark: record.copy_mark.map(|mark| mark.to_string().into()),
         }
     }
 

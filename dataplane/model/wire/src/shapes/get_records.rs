@@ -37,6 +37,8 @@ structure! {
         millis_behind_latest: Option<i64> = "MillisBehindLatest": MILLIS_BEHIND_LATEST,
         /// Set at the end of a closed shard.
         child_shards: Option<Vec<ChildShard>> = "ChildShards": CHILD_SHARD_LIST,
+        /// Not on AWS, and only for mirrors: how many records the shard has had before the next one, also purged and expired ones.
+        next_ordinal: Option<i64> = "AnabranchNextOrdinal": ORDINAL,
     }
 }
 
@@ -56,9 +58,12 @@ structure! {
         explicit_hash_key: Option<Text> = "AnabranchExplicitHashKey": HASH_KEY,
         /// Not on AWS, and only for mirrors: this record has no content, and stands for so many copies that the response leaves out.
         omitted_copies: Option<i64> = "AnabranchOmittedCopies": OMITTED_COPIES,
+        /// Not on AWS, and only for pipes and mirrors: the mark of a copy, which names streams that it has passed.
+        copy_mark: Option<Text> = "AnabranchCopyMark": HASH_KEY,
     }
 }
 
+static ORDINAL: Shape = Shape::long_from(0);
 static OMITTED_COPIES: Shape = Shape::long_from(1);
 static RECORD: Shape = Shape::Structure(Record::structure);
 pub(super) static RECORD_LIST: Shape = Shape::list(Length::ANY, &RECORD);

@@ -4,11 +4,13 @@ use crate::blob::Blob;
 use crate::schema::kinesis::{
     BOOLEAN_OBJECT, DATA, ENCRYPTION_TYPE, ERROR_CODE, ERROR_MESSAGE, HASH_KEY, PARTITION_KEY,
     POSITIVE_INTEGER_OBJECT, SEQUENCE_NUMBER, SHARD_ID, STREAM_ARN, STREAM_ID, STREAM_NAME,
+    TIMESTAMP,
 };
 use crate::schema::{Length, Shape, Structured as _};
 use crate::shapes::describe_stream_summary::ORIGIN_ID;
 use crate::structure::structure;
 use crate::text::Text;
+use crate::timestamp::Timestamp;
 
 structure! {
     PutRecordsInput {
@@ -45,7 +47,16 @@ structure! {
         /// Selects the shard instead of the partition key's MD5 hash.
         explicit_hash_key: Option<Text> = "ExplicitHashKey": HASH_KEY,
         data: Blob = "Data": DATA,
+        /// Not on AWS: the mark that the record has in the stream from which a pipe copies it.
+        copy_mark: Option<Text> = "AnabranchCopyMark": HASH_KEY,
+        /// Not on AWS: when a record with a mark arrived in that stream.
+        copied_at: Option<Timestamp> = "AnabranchCopiedAt": TIMESTAMP,
     }
+}
+
+impl PutRecordsResultEntry {
+    /// Not on AWS: the error code of a copy that is not stored, because the stream has its record already.
+    pub const RETURNED_COPY: &str = "AnabranchReturnedCopy";
 }
 
 structure! {

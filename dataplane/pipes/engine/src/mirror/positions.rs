@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::CallError;
-use anabranch_pipe_api::failover::{LocalTime, PositionKind, StorePositionsInput};
+use anabranch_pipe_api::failover::{
+    FindOriginalInput, LocalTime, PositionKind, StorePositionsInput,
+};
 use anabranch_wire::ErrorKind;
 use tokio::time::{Instant, sleep};
-use tracing::warn;
+use tracing::{debug, warn};
 
 use crate::model::assignment::HEARTBEAT_INTERVAL;
 use crate::run::Run;
@@ -19,6 +21,8 @@ use crate::tasks::Stop;
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A key may lack the permission for good, and each denial is a line in the audit log of the source.
 const DENIED_INTERVAL: Duration = Duration::from_mins(1);
+/// A failover or an import reads the copies of about this time itself.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 /// A report that takes longer may be from before an outage.
 const FRESH_WITHIN: Duration = Duration::from_secs(5);
 /// Each worker reads the roles of its pipes after its next heartbeat.
@@ -75,4 +79,39 @@ async fn carry(run: &Run) -> Result<(), CallError> {
         run.standby_gate.open_until_next_report();
     }
     Ok(())
+}
+
+/// Keeps the search for originals in the target close to its end, so that a failover or an import has little left to read.
+pub(crate) async fn search_originals(run: Arc<Run>) -> Result<(), Stop> {
+    let pipe = &run.source.pipe;
+    let mut input = FindOriginalInput {
+        mirror_name: pipe.clone(),
+        stream_name: run.pipe().local_stream().to_owned(),
+        from: LocalTime::OLDEST,
+        until: None,
+    };
+    let mut pause = SEARCH_INTERVAL;
+    loop {
+        run.tasks.unless_stopped(sleep(pause)).await?;
+        pause = SEARCH_INTERVAL;
+        match run
+            .tasks
+            .unless_stopped(run.services.find_original(&input))
+            .await?
+        {
+            Ok(found) => {
+                input.from = found.only_copies_until;
+                (run.report)
+                    .update_mirror(|progress| progress.only_copies_until = Some(input.from.0));
+                if !found.is_complete {
+                    pause = Duration::ZERO;
+                }
+            }
+            Err(error) => debug!(
+                pipe,
+                kind = error.name(),
+                "cannot search the target for originals"
+            ),
+        }
+    }
 }

@@ -2,6 +2,7 @@
 //!
 //! A source leaves out the copies that have come from the mirror's target, or two opposite mirrors would pass them around forever.
 //! But if no opposite mirror exists when a mirror is created or moved, that mirror returns the copies that its source has by then.
+//! The target stores only those whose records it no longer has.
 //!
 //! **Invariant:** a copy that arrives later is left out, so an opposite mirror can be added at any time.
 
@@ -24,7 +25,7 @@ pub(crate) async fn decide(run: &Run) -> Result<(), CallError> {
             answer => answer?,
         };
         let until = report.and_then(|report| report.without_way_back_at.map(|time| time.0));
-        run.report.return_copies_until(until);
+        (run.report).update_mirror(|progress| progress.returns_copies_until = until);
     }
     Ok(())
 }

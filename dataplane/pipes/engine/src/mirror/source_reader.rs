@@ -382,7 +382,7 @@ impl Poller {
 }
 
 /// The records at the source that `record` stands for. Copies that the source leaves out count against the `Limit` too.
-fn stands_for(record: &Record) -> u64 {
+pub(crate) fn stands_for(record: &Record) -> u64 {
     let omitted = record.omitted_copies.map(i64::unsigned_abs);
     omitted.map_or(1, |count| count.clamp(1, u32::MAX.into()))
 }

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_domain::copy_mark::OriginId;
 use anabranch_pipe_api::pipe_state::{PipeEntries, PipeLease};
 use anabranch_pipes_records::{DeliveryError, RunKind, Source};
 use anabranch_wire::shapes::StreamDescriptionSummary;
@@ -18,7 +20,7 @@ use tracing::{info, warn};
 use crate::configured::ConfiguredPipe;
 use crate::memory::budget::Budget;
 use crate::mirror::creation::create_target;
-use crate::mirror::positions::carry_positions;
+use crate::mirror::positions::{carry_positions, search_originals};
 use crate::mirror::quota::DescribeQuotas;
 use crate::mirror::{SourceWatch, identify_target, read_failure, returned_copies};
 use crate::model::assignment::parse_start;
@@ -27,6 +29,7 @@ use crate::model::retry::RETRY_BACKOFF;
 use crate::pipe::shards::{Membership, OPEN_TIMEOUT, Shards};
 use crate::progress::journal::{Counter, Journal, Owner, STORE_INTERVAL};
 use crate::progress::ledger::Ledger;
+use crate::read::expiry::OriginTask;
 use crate::replay::discards;
 use crate::replay::orders::Replays;
 use crate::run::purge::PurgeWatch;
@@ -221,7 +224,16 @@ impl PipeTask {
                 .map_err(|error| read_failure(pipe, error))?;
             let quota = self.quotas.of(source);
             tasks.spawn(SourceWatch::new(&run, quota, input.summary.clone(), &start).run());
-            if run.source.origin_id.is_some() {
+            tasks.spawn(search_originals(Arc::clone(&run)));
+            if input.summary.origin_id.is_some() {
+                let origin = OriginTask {
+                    configured: Arc::clone(&self.configured),
+                    lease: self.lease.clone(),
+                    state: self.state.clone(),
+                    services: Arc::clone(&run.services),
+                    report: Arc::clone(&self.report),
+                };
+                origin.once(&input.summary).await;
                 run.standby_gate.close();
                 tasks.spawn(carry_positions(Arc::clone(&run)));
             }
@@ -306,7 +318,10 @@ impl PipeTask {
         journal: Arc<Journal>,
         tasks: &Arc<Tasks>,
     ) -> Result<Arc<Run>, Stop> {
-        let source = Source::new(&self.configured.pipe, &input.summary);
+        let source = Source {
+            origin_id: origin_of_copies(&self.configured.pipe, &input.summary),
+            ..Source::new(&self.configured.pipe, &input.summary)
+        };
         let outputs = within(OPEN_TIMEOUT, self.open_outputs(&source, &journal))
             .await
             .map_err(|error| {
@@ -358,6 +373,16 @@ impl PipeTask {
         }
         outputs.target.prepare(source, has_started).await?;
         Ok(outputs)
+    }
+}
+
+/// A transformation makes new records, which may enter any stream. But a failover has to recognise all records of a mirror.
+fn origin_of_copies(pipe: &DesiredPipe, input: &StreamDescriptionSummary) -> Option<i64> {
+    match &pipe.source {
+        Some(source) => {
+            (input.origin_id).or_else(|| Some(OriginId::of_arn(&source.arn).to_number()))
+        }
+        None => input.origin_id.filter(|_| pipe.transform.is_none()),
     }
 }
 

@@ -22,6 +22,9 @@ use crate::pipe::shard_order::{KnownShards, ShardOrder, has_expired};
 use crate::progress::ledger::{InTarget, Resume};
 use crate::read::earlier_discards::EarlierDiscards;
 use crate::read::expiry::{self, Expiry};
+use crate::read::late_copies::LateCopies;
+use crate::read::other_sites::OtherSites;
+use crate::read::repeats::WrittenCopies;
 use crate::read::shard_task::ShardTask;
 use crate::run::{Run, within};
 use crate::state::pipe_state::PipeState;
@@ -66,6 +69,8 @@ pub(crate) struct Shards {
     files: Option<FileLane>,
     /// Only a mirror adds to them.
     sightings: Arc<Sightings>,
+    other_sites: Option<Arc<OtherSites>>,
+    written: Option<Arc<WrittenCopies>>,
     /// Those of the shards that have not started.
     discarded: BTreeMap<Text, EarlierDiscards>,
     /// The task of a shard sends its ID when it has finished the shard.
@@ -81,6 +86,7 @@ struct Ready {
     expiry: Option<Expiry>,
     resent: Option<ResentMembers>,
     placement: Option<CopyPlacement>,
+    late_copies: LateCopies,
 }
 
 impl Shards {
@@ -94,6 +100,8 @@ impl Shards {
     ) -> Self {
         let (ended_sender, ended) = mpsc::unbounded_channel();
         Self {
+            other_sites: (run.pipe().target.upserts())
+                .then(|| Arc::new(OtherSites::new(state.clone()))),
             start: StreamStart::new(&run.pipe().stream, start),
             run,
             state,
@@ -107,6 +115,7 @@ impl Shards {
             polls: false,
             files: None,
             sightings: Arc::default(),
+            written: None,
             discarded: BTreeMap::new(),
             ended_sender,
             ended,
@@ -118,6 +127,9 @@ impl Shards {
         let progress = self.state.progress(&self.builder.pipe).await?;
         self.discarded =
             EarlierDiscards::load(&self.run, &self.state, &self.builder.stream).await?;
+        self.written = WrittenCopies::find(&self.run, self.other_sites.as_deref(), &self.state)
+            .await?
+            .map(Arc::new);
         let listed = self.list().await?;
         let has_positions = !progress.positions.is_empty();
         let opened = progress
@@ -360,10 +372,17 @@ impl Shards {
                         self.opened_before.insert(parent.to_owned());
                     }
                 }
-                let expiry = Expiry::new(listing, first(id)).filter(|_| !is_mirror);
+                let expiry =
+                    Expiry::new(listing, first(id)).filter(|_| self.run.services.has_ordinals());
                 let resent = closed.clone().and_then(|it| ResentMembers::of(listing, it));
                 let position = self.open(&shard, &resume, stored, expiry.as_ref()).await?;
                 ready.push(Ready {
+                    late_copies: LateCopies::new(
+                        listing,
+                        &position,
+                        self.other_sites.clone(),
+                        self.written.clone(),
+                    ),
                     shard,
                     resume,
                     position,
@@ -381,9 +400,7 @@ impl Shards {
     }
 
     async fn origin(&self) -> Result<Option<PipeOrigin>, Stop> {
-        let pipe = &self.builder.pipe;
-        let stream = &self.run.pipe().stream;
-        Ok(expiry::load(&self.state, pipe, stream, &self.lease).await?)
+        Ok(expiry::load(&self.state, self.run.pipe(), &self.lease).await?)
     }
 
     /// Asks a target that stores checkpoints how far it has a shard.
@@ -444,6 +461,7 @@ impl Shards {
                 expiry: ready.expiry,
                 resent: ready.resent,
                 placement: ready.placement,
+                late_copies: ready.late_copies,
                 serial: 0,
                 discarded: self.discarded.remove(&id).unwrap_or_default(),
                 place: run.report.new_place(),

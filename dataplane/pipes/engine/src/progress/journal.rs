@@ -325,6 +325,10 @@ impl ShardStates for Journal {
         }
     }
 
+    fn returned(&self, count: u64) {
+        self.counter.report.skipped.returned.add(count);
+    }
+
     async fn load(&self, shard_key: &str) -> Result<Option<StoredEntry>, DeliveryError> {
         self.get(self.key(WINDOWS, &format!("/{shard_key}"))).await
     }

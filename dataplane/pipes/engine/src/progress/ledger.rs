@@ -217,18 +217,16 @@ impl Ledger {
         self.shards.insert(shard.clone(), opened);
     }
 
-    /// Notes records that were read. Returns the gap in the ordinals before them, which means that records have expired.
-    pub(crate) fn read(&mut self, shard: &Text, records: Vec<ReadRecord>) -> Option<Range<u64>> {
-        let first = ordinal(&records.first()?.sequence_number);
-        let next = ordinal(&records.last()?.sequence_number).map(|last| last + 1);
-        let expected = std::mem::replace(&mut self.shards.get_mut(shard)?.next_ordinal, next);
+    /// Notes records that were read.
+    pub(crate) fn read(&mut self, shard: &Text, records: Vec<ReadRecord>) {
+        if let Some((ledger, last)) = self.shards.get_mut(shard).zip(records.last()) {
+            ledger.next_ordinal = ordinal(&last.sequence_number).map(|last| last + 1);
+        }
         self.move_position(shard, |progress| {
             for record in records {
                 progress.add(record.sequence_number, record.user_records);
             }
         });
-        let gap = expected?..first?;
-        (!gap.is_empty()).then_some(gap)
     }
 
     /// Counts the records with the ordinals of `gap` as expired. Returns how many of them no earlier run has counted.
@@ -590,6 +588,7 @@ impl ShardLedger {
         }
         StoredPosition {
             position: builder.position(shard, checkpoint),
+            last_record: position.filter(|_| self.is_ended),
             lanes,
             confirmed: self.confirmed.clone(),
             unconfirmed: self.unconfirmed.clone(),
@@ -719,6 +718,7 @@ mod tests {
                 lanes: Vec::new(),
                 unconfirmed: Vec::new(),
                 counts_by_ordinals: false,
+                last_record: None,
                 expired: Vec::new(),
                 confirmed: at(confirmed).map(|at| Confirmed { at, target: 1 }),
             };

@@ -10,22 +10,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{CallError, Position, StreamStart, select_shards};
+use anabranch_crds::DesiredPipe;
 use anabranch_domain::{SequenceNumber, Timestamp};
 use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries, PipeLease};
 use anabranch_wire::Text;
-use anabranch_wire::shapes::Shard;
+use anabranch_wire::shapes::{Shard, StreamDescriptionSummary};
 use anabranch_wire::versioned_json::decode;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::MutexGuard;
 use serde_json::json;
 use tokio::time::sleep;
 
+use crate::configured::ConfiguredPipe;
 use crate::model::assignment::parse_start;
 use crate::progress::ledger::Ledger;
 use crate::run::Run;
 use crate::run::services::Services;
 use crate::state::pipe_state::{ORIGINS, PipeState};
-use crate::state::stored::{PipeOrigin, stream_key};
+use crate::state::stored::{PipeOrigin, input_key};
 use crate::status::report::PipeReport;
 use crate::tasks::Stop;
 
@@ -38,8 +40,7 @@ const BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Stores the origin of a pipe, unless it has one.
 pub(crate) struct OriginTask {
-    pub(crate) pipe: String,
-    pub(crate) stream: String,
+    pub(crate) configured: Arc<ConfiguredPipe>,
     pub(crate) lease: PipeLease,
     pub(crate) state: PipeState,
     pub(crate) services: Arc<dyn Services>,
@@ -51,16 +52,13 @@ impl OriginTask {
     pub(crate) async fn beside(self, work: impl Future<Output = ()>) {
         let storing = async {
             let mut failures = 0_u32;
-            while let Err(Stop::Problem(problem)) = self.store().await {
+            while let Err(Stop::Problem(problem)) = self.store(None).await {
                 failures = failures.saturating_add(1);
                 if failures < QUIET_FAILURES {
                     sleep(BACKOFF).await;
                     continue;
                 }
-                let what = format!(
-                    "records that expire before the pipe's first one are not counted yet: {problem}"
-                );
-                self.report.warning(&self.pipe, &what);
+                self.warn(&problem);
                 sleep(BACKOFF_MAX).await;
             }
             pending::<()>().await;
@@ -72,14 +70,26 @@ impl OriginTask {
         }
     }
 
-    async fn store(&self) -> Result<(), Stop> {
+    /// Makes one attempt for a mirror, which has just described its source.
+    pub(crate) async fn once(self, source: &StreamDescriptionSummary) {
+        if let Err(Stop::Problem(problem)) = self.store(Some(source)).await {
+            self.warn(&problem);
+        }
+    }
+
+    fn warn(&self, problem: &str) {
+        let what = format!(
+            "records that expire before the pipe's first one are not counted yet: {problem}"
+        );
+        self.report.warning(&self.configured.pipe.name, &what);
+    }
+
+    async fn store(&self, described: Option<&StreamDescriptionSummary>) -> Result<(), Stop> {
+        let pipe = &self.configured.pipe;
         let Ok(start) = parse_start(&self.lease.start) else {
             return Ok(());
         };
-        if load(&self.state, &self.pipe, &self.stream, &self.lease)
-            .await?
-            .is_some()
-        {
+        if load(&self.state, pipe, &self.lease).await?.is_some() {
             return Ok(());
         }
 
@@ -88,14 +98,17 @@ impl OriginTask {
             sleep(Duration::from_millis(ahead.try_into().unwrap_or(0))).await;
         }
 
-        let summary = self.services.summary(&self.stream).await?;
-        let listed = self.services.shards(&self.stream).await?;
+        let summary = match described {
+            Some(summary) => summary.clone(),
+            None => self.services.summary(&pipe.stream).await?,
+        };
+        let listed = self.services.shards(&pipe.stream).await?;
         let consumer = format!(
             "{}/consumer/anabranch.origin.{}:0",
             summary.stream_arn, self.lease.generation
         );
         let selected = select_shards(&start, &listed);
-        let start = StreamStart::new(&self.stream, start);
+        let start = StreamStart::new(&pipe.stream, start);
         let lookups: Vec<_> = selected
             .into_iter()
             .map(|shard| self.first(&consumer, &start, shard))
@@ -107,7 +120,7 @@ impl OriginTask {
 
         let origin = PipeOrigin {
             generation: self.lease.generation,
-            stream: stream_key(&self.stream, &summary),
+            stream: input_key(pipe, &summary),
             newest: listed
                 .into_iter()
                 .map(|shard| shard.shard_id)
@@ -116,8 +129,8 @@ impl OriginTask {
             ordinals: found.into_iter().flatten().collect::<BTreeMap<_, _>>(),
         };
 
-        let conditions = PipeEntries::from([(format!("{LEASES}{}", self.pipe), json!(self.lease))]);
-        let entries = PipeEntries::from([(format!("{ORIGINS}{}", self.pipe), json!(origin))]);
+        let conditions = PipeEntries::from([(format!("{LEASES}{}", pipe.name), json!(self.lease))]);
+        let entries = PipeEntries::from([(format!("{ORIGINS}{}", pipe.name), json!(origin))]);
         self.state.store.write(conditions, entries).await?;
         Ok(())
     }
@@ -133,7 +146,12 @@ impl OriginTask {
         // Even a new shard need not begin with ordinal 0, because its stream may have been purged.
         let ordinal = self
             .services
-            .ordinal_at(consumer, &shard.shard_id, &position)
+            .ordinal_at(
+                &self.configured.pipe.stream,
+                consumer,
+                &shard.shard_id,
+                &position,
+            )
             .await?;
         Ok(ordinal.map(|ordinal| (shard.shard_id, ordinal)))
     }
@@ -142,14 +160,13 @@ impl OriginTask {
 /// The origin of the pipe since its last move.
 pub(crate) async fn load(
     state: &PipeState,
-    pipe: &str,
-    stream: &str,
+    pipe: &DesiredPipe,
     lease: &PipeLease,
 ) -> Result<Option<PipeOrigin>, CallError> {
-    let key = format!("{ORIGINS}{pipe}");
+    let key = format!("{ORIGINS}{}", pipe.name);
     let stored = state.entry(&key).await?;
     let origin = stored.and_then(|value| decode::<PipeOrigin>(&key, &value).ok());
-    Ok(origin.filter(|origin| origin.generation == lease.generation && origin.is_in(stream)))
+    Ok(origin.filter(|origin| origin.generation == lease.generation && origin.is_of(pipe)))
 }
 
 /// Looks for the expired records of one shard.
@@ -233,6 +250,10 @@ pub(crate) fn note_gap(
     let end = gap.end;
     let count = ledger.expire(shard, gap);
     drop(ledger);
+    if count > 0 {
+        let now = run.services.server_now();
+        (run.report).update_mirror(|progress| progress.lost_at = Some(now));
+    }
     run.report
         .expired(&run.source.pipe, shard, Some(&(end - count..end)));
 }

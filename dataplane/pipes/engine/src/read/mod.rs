@@ -2,4 +2,7 @@
 
 pub(crate) mod earlier_discards;
 pub(crate) mod expiry;
+pub(crate) mod late_copies;
+pub(crate) mod other_sites;
+pub(crate) mod repeats;
 pub(crate) mod shard_task;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{CallError, Position, ShardEvent};
-use anabranch_domain::Backoff;
+use anabranch_domain::{Backoff, SequenceNumber};
 use anabranch_pipes_targets::{is_rejected_position, source_problem};
 use anabranch_wire::shapes::{ChildShard, Record};
 use anabranch_wire::{Aggregate, ErrorKind};
@@ -17,12 +17,14 @@ use crate::deliver::route::{Route, share};
 use crate::memory::budget::{Held, Share, Use, memory};
 use crate::mirror::hash_keys::CopyPlacement;
 use crate::mirror::resent::ResentMembers;
+use crate::mirror::source_reader::stands_for;
 use crate::mirror::{read_failure, returned_copies};
 use crate::model::intake::Decoded;
 use crate::model::retry::RETRY_BACKOFF;
 use crate::progress::ledger::ReadRecord;
 use crate::read::earlier_discards::EarlierDiscards;
 use crate::read::expiry::{Expiry, note_gap};
+use crate::read::late_copies::{self, LateCopies, Timing};
 use crate::run::Run;
 use crate::run::services::Reading;
 use crate::status::report::{Cause, Place};
@@ -49,6 +51,7 @@ pub(crate) struct ShardTask {
     pub(crate) resent: Option<ResentMembers>,
     /// Only for a mirror.
     pub(crate) placement: Option<CopyPlacement>,
+    pub(crate) late_copies: LateCopies,
     /// The last [`anabranch_pipes_records::UserRecord::serial`] that was given out.
     pub(crate) serial: u64,
     pub(crate) discarded: EarlierDiscards,
@@ -285,12 +288,15 @@ impl ShardTask {
         let Some(last) = records.last() else {
             return Ok(HandedOver::All);
         };
+        self.late_copies.admit(&records).await?;
+        self.count_gap_before(&records);
         self.position = Position::After(last.sequence_number.to_string());
         self.run.report.clear(self.place);
         let mut undecoded: usize = records.iter().map(record_memory).sum();
         response.resize(undecoded);
 
         let mut found = Vec::new();
+        let mut late = Vec::new();
         let mut read = Vec::new();
         let mut bytes = 0;
         let mut records = records.into_iter().peekable();
@@ -302,7 +308,12 @@ impl ShardTask {
             let number = record.sequence_number.clone();
             let before = found.len();
             undecoded -= record_memory(&record);
-            self.take_in(record, &mut found);
+            let timing = self.late_copies.timing(&record);
+            if timing == Timing::Written {
+                self.serial += 1;
+            } else {
+                self.take_in(record, &mut found);
+            }
             let added = found[before..].iter();
             bytes += added.map(|decoded| memory(&decoded.record)).sum::<usize>();
 
@@ -316,12 +327,17 @@ impl ShardTask {
                 sequence_number: number,
                 user_records: found.len() - before,
             });
+            if timing == Timing::Late {
+                let decoded = found.extract_if(before.., |it| it.error.is_none());
+                late.extend(decoded.map(|it| it.record));
+            }
 
             let is_last = records.peek().is_none();
             if is_past_plan || bytes >= CHUNK_BYTES || is_last {
-                self.note_read(std::mem::take(&mut read));
+                (self.run.journal.ledger()).read(&self.shard.id, std::mem::take(&mut read));
                 let _decoded = share.hold(Use::Records, std::mem::take(&mut bytes));
                 response.resize(undecoded);
+                late_copies::dead_letter(&self.run, self.place, std::mem::take(&mut late)).await?;
                 self.route.send(std::mem::take(&mut found)).await?;
             }
 
@@ -337,16 +353,17 @@ impl ShardTask {
         Ok(HandedOver::All)
     }
 
-    /// Counts expired records under the same lock, because no later run sees a gap that a stored position has passed.
-    fn note_read(&self, records: Vec<ReadRecord>) {
-        let run = &self.run;
-        let shard = &self.shard.id;
-        let mut ledger = run.journal.ledger();
-        let gap = ledger.read(shard, records);
-        // The sequence numbers of a mirror's source can have gaps.
-        if let Some(gap) = gap.filter(|_| run.pipe().source.is_none()) {
-            note_gap(run, ledger, shard, gap);
-        }
+    /// Counts the expired records before a response. That comes first, because no later run sees a gap that a position has passed.
+    fn count_gap_before(&self, records: &[Record]) -> Option<()> {
+        let last = records
+            .last()
+            .filter(|_| self.run.services.has_ordinals())?;
+        let last: SequenceNumber = last.sequence_number.parse().ok()?;
+        // The copies that the source of a mirror leaves out can come before the first record.
+        let first = (last.ordinal() + 1).checked_sub(records.iter().map(stands_for).sum())?;
+        let ledger = self.run.journal.ledger();
+        let gap = ledger.next_ordinal(&self.shard.id)?..first;
+        (!gap.is_empty()).then(|| note_gap(&self.run, ledger, &self.shard.id, gap))
     }
 }
 

@@ -8,7 +8,9 @@ use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
-use anabranch_pipe_api::failover::{PositionReport, SourceTime, StorePositionsInput};
+use anabranch_pipe_api::failover::{
+    FindOriginalInput, FindOriginalOutput, PositionReport, SourceTime, StorePositionsInput,
+};
 use anabranch_pipe_api::purge::DescribePurgeOutput;
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::ShardStates;
@@ -57,6 +59,9 @@ pub(crate) trait Services: Debug + Send + Sync {
         None
     }
 
+    /// Whether the sequence numbers of the streams count their records. Only those of Anabranch do.
+    fn has_ordinals(&self) -> bool;
+
     /// Describes a stream of the pipe's own server.
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
 
@@ -104,6 +109,7 @@ pub(crate) trait Services: Debug + Send + Sync {
     /// The ordinal of the first record from `position` on, also if it has not arrived. `None` if a closed shard has none.
     async fn ordinal_at(
         &self,
+        stream: &str,
         consumer: &str,
         shard: &str,
         position: &Position,
@@ -134,6 +140,17 @@ pub(crate) trait Services: Debug + Send + Sync {
     /// Stores those positions on the pipe's own server.
     async fn store_positions(&self, _input: &StorePositionsInput) -> Result<(), CallError> {
         Ok(())
+    }
+
+    /// Searches the target of a mirror on the pipe's own server.
+    async fn find_original(
+        &self,
+        input: &FindOriginalInput,
+    ) -> Result<FindOriginalOutput, CallError> {
+        Ok(FindOriginalOutput {
+            only_copies_until: input.from,
+            is_complete: true,
+        })
     }
 
     /// Fails if a bucket of the pipe is missing, or its store does not know the keys.

@@ -9,7 +9,6 @@
 mod failures;
 mod mirrors;
 mod replays;
-mod sites;
 mod stories;
 mod targets;
 mod world;

@@ -165,6 +165,7 @@ impl World {
             is_misrouted: None,
             explicit_hash_key: None,
             omitted_copies: None,
+            copy_mark: None,
         });
         self.changed.notify_waiters();
     }
@@ -448,6 +449,10 @@ impl Services for Link {
         self.world.now()
     }
 
+    fn has_ordinals(&self) -> bool {
+        !self.world.scenario.is_mirror
+    }
+
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
         self.summary(stream).await
     }
@@ -532,6 +537,7 @@ impl Services for Link {
 
     async fn ordinal_at(
         &self,
+        _: &str,
         _: &str,
         shard: &str,
         position: &Position,

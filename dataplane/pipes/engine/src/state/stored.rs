@@ -44,6 +44,9 @@ pub(crate) struct StoredPosition {
     /// The ordinals behind the position that are counted as expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expired: Vec<Range<u64>>,
+    /// The last record of a shard that has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_record: Option<Checkpoint>,
 }
 
 /// A batch whose records are not counted yet. They are delivered if the checkpoint in the target is `end`.
@@ -297,7 +300,11 @@ pub(crate) struct PipeOrigin {
 
 impl PipeOrigin {
     /// False if the manifest names another stream by now.
-    pub(crate) fn is_in(&self, name: &str) -> bool {
+    pub(crate) fn is_of(&self, pipe: &DesiredPipe) -> bool {
+        let name = match &pipe.source {
+            Some(source) => &format!("{}@{}", source.stream_name(), source.region()),
+            None => &pipe.stream,
+        };
         self.stream.split(':').nth(1) == Some(name)
     }
 
@@ -331,6 +338,18 @@ pub(crate) fn source_key(source: &PipeSource, summary: &StreamDescriptionSummary
         source.stream_name(),
         source.region()
     )
+}
+
+/// The key under which a pipe at the source of a mirror reads the shard of the mirror's position `key`.
+pub(crate) fn key_at_source(key: &str) -> Option<String> {
+    let (name, rest) = key.split_once('@')?;
+    let [_region, created, shard] = rest.split(':').collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    Some(format!(
+        "{name}:{}:{shard}",
+        created.parse::<i64>().ok()? / 1000
+    ))
 }
 
 /// The value of [`PositionBuilder::stream`] for a local stream.

@@ -42,15 +42,10 @@ pub(crate) async fn open_target(
         Spec::Webhook(settings) => Arc::new(WebhookTarget::new(settings, connector)?),
         Spec::Sns(settings) => Arc::new(SnsTarget::new(settings, connector)?),
         Spec::Alertmanager(settings) => Arc::new(AlertmanagerTarget::new(settings, connector)?),
-        Spec::Stream(settings) if pipe.source.is_some() => {
+        Spec::Stream(settings) => {
             let target = StreamTarget::new(settings, connector, &environment.kinesis)?;
-            Arc::new(target.reporting_to(states))
+            Arc::new(target.reporting_to(states, pipe))
         }
-        Spec::Stream(settings) => Arc::new(StreamTarget::new(
-            settings,
-            connector,
-            &environment.kinesis,
-        )?),
         Spec::Postgres(settings) => {
             Arc::new(PostgresTarget::open(pipe, settings, connector).await?)
         }

@@ -6,14 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_client::{
     CallError, Kinesis, Operation, Position, ShardReader, ShardSubscriber, StreamAddress,
-    StreamStart, list_shards, stream_summary, timestamp,
+    StreamStart, list_shards, timestamp,
 };
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::check_record::{CheckRecordInput, CheckRecordOutput};
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
 use anabranch_pipe_api::failover::{
-    DescribePositionsInput, PositionReport, SourceTime, StorePositionsInput,
+    DescribePositionsInput, FindOriginalInput, FindOriginalOutput, PositionReport, SourceTime,
+    StorePositionsInput,
 };
 use anabranch_pipe_api::purge::{DescribePurgeInput, DescribePurgeOutput};
 use anabranch_pipes_records::{DeliveryError, Source};
@@ -77,6 +78,22 @@ impl RealServices {
             self.kinesis.call(Action::GetShardIterator, &input).await?;
         Ok(output.shard_iterator.unwrap_or_default())
     }
+
+    async fn first_record(
+        &self,
+        stream: &str,
+        shard: &str,
+        from: Position,
+    ) -> Result<GetRecordsOutput, CallError> {
+        let remote = self.remote.as_ref();
+        let input = GetRecordsInput {
+            shard_iterator: self.iterator(stream, shard, from).await?,
+            limit: Some(1),
+            mirror_target: remote.and_then(|it| it.origins.without_target().mirror_target()),
+            ..GetRecordsInput::default()
+        };
+        self.kinesis.call(Action::GetRecords, &input).await
+    }
 }
 
 fn with_origin_id(stream: &str) -> DescribeStreamSummaryInput {
@@ -99,6 +116,10 @@ impl Services for RealServices {
     fn source_time(&self) -> Option<RangeInclusive<i64>> {
         let time = self.control().server_time()?;
         Some(time.earliest..=time.latest)
+    }
+
+    fn has_ordinals(&self) -> bool {
+        (self.remote.as_ref()).is_none_or(|remote| remote.origins.mirror_target().is_some())
     }
 
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
@@ -163,7 +184,7 @@ impl Services for RealServices {
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
         let Some(remote) = &self.remote else {
-            return stream_summary(&self.kinesis, stream).await;
+            return self.target_summary(stream).await;
         };
         // Each call of a mirror needs its own turn in the quota, so there is no retry here.
         let input = with_origin_id(stream);
@@ -261,11 +282,21 @@ impl Services for RealServices {
 
     async fn ordinal_at(
         &self,
+        stream: &str,
         consumer: &str,
         shard: &str,
         position: &Position,
     ) -> Result<Option<u64>, CallError> {
-        // Only a subscription tells its position without a record.
+        let parse = |number: &str| number.parse::<SequenceNumber>().ok();
+        if self.remote.is_some() {
+            let output = self.first_record(stream, shard, position.clone()).await?;
+            let end = output.next_shard_iterator.and(output.next_ordinal);
+            return Ok(match output.records.first() {
+                Some(first) => parse(&first.sequence_number).map(|number| number.ordinal()),
+                None => end.map(i64::unsigned_abs),
+            });
+        }
+        // A subscription tells its position without a record, and uses no read limit of the shard.
         let input = SubscribeToShardInput {
             consumer_arn: consumer.to_owned(),
             shard_id: shard.to_owned(),
@@ -282,7 +313,6 @@ impl Services for RealServices {
                 action: Action::SubscribeToShard.name(),
                 reason: format!("it has ended without an event: {end}"),
             })?;
-        let parse = |number: &str| number.parse::<SequenceNumber>().ok();
         let ordinal = match event.records.first() {
             Some(first) => parse(&first.sequence_number).map(|number| number.ordinal()),
             None => event
@@ -295,12 +325,9 @@ impl Services for RealServices {
     }
 
     async fn oldest(&self, stream: &str, shard: &str) -> Result<Option<SequenceNumber>, CallError> {
-        let input = GetRecordsInput {
-            shard_iterator: self.iterator(stream, shard, Position::TrimHorizon).await?,
-            limit: Some(1),
-            ..GetRecordsInput::default()
-        };
-        let output: GetRecordsOutput = self.kinesis.call(Action::GetRecords, &input).await?;
+        let output = self
+            .first_record(stream, shard, Position::TrimHorizon)
+            .await?;
         Ok(output
             .records
             .first()
@@ -351,6 +378,14 @@ impl Services for RealServices {
         let own = &self.environment.kinesis;
         own.call_without_output(Operation::STORE_POSITIONS, input)
             .await
+    }
+
+    async fn find_original(
+        &self,
+        input: &FindOriginalInput,
+    ) -> Result<FindOriginalOutput, CallError> {
+        let own = &self.environment.kinesis;
+        own.call(Operation::FIND_ORIGINAL, input).await
     }
 
     async fn check_buckets(&self, configured: &ConfiguredPipe) -> Result<(), DeliveryError> {

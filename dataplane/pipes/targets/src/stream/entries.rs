@@ -35,11 +35,14 @@ impl Entry<'_> {
         self.partition_key.as_deref()
     }
 
-    pub(super) fn request(&self) -> PutRecordsRequestEntry {
+    /// `record` is the one at the entry's offset.
+    pub(super) fn request(&self, record: &UserRecord) -> PutRecordsRequestEntry {
         PutRecordsRequestEntry {
             data: Blob::clone(&self.data),
             partition_key: Option::clone(&self.partition_key),
             explicit_hash_key: self.hash_key.map(|key| Text::from(key.to_string())),
+            copy_mark: None,
+            copied_at: record.approximate_arrival_timestamp,
         }
     }
 

@@ -55,15 +55,9 @@ pub(super) fn gaps(mirror: &MirrorFacts<'_>) -> Vec<String> {
     }
 
     let way_back = mirror.carried.report.way_back;
-    if way_back.is_some_and(|it| it.has_dropped_records) {
-        gaps.push(
-            "the other site's mirror has filtered or rejected records of this site, so consumers that continue from there pass them"
-                .to_owned(),
-        );
-    }
     if way_back.is_some_and(|it| it.has_dead_letters) {
         gaps.push(
-            "the other site's mirror has left out records as dead letters, so consumers here keep their own positions: replay or discard them there"
+            "the other site's mirror has left out records as dead letters, so consumers here pass no record that was put here: replay or discard them there"
                 .to_owned(),
         );
     }

@@ -13,6 +13,7 @@ use anabranch_queues::Direction;
 use anabranch_wire::ApiError;
 use serde_json::json;
 
+use super::positions::timestamp;
 use crate::own_operations::consumer_reset::{Position, replace_leases};
 use crate::replicated_state::send_to_state;
 use crate::request::errors::invalid_argument;
@@ -28,7 +29,7 @@ pub(super) struct Destination<'a> {
 
 impl<'a> Destination<'a> {
     pub(super) fn new(stream: &'a Arc<Stream>, start: LocalTime) -> Self {
-        let time = Timestamp::from_millis(u64::try_from(start.0).unwrap_or(0));
+        let time = timestamp(start);
         Self { stream, time }
     }
 }

@@ -56,6 +56,10 @@ pub(super) const fn local(time: Timestamp) -> LocalTime {
     LocalTime::from_millis(time.as_millis())
 }
 
+pub(super) fn timestamp(time: LocalTime) -> Timestamp {
+    Timestamp::from_millis(u64::try_from(time.0).unwrap_or(0))
+}
+
 /// A time after which no record of `stream` has arrived. `None` if a shard does not respond.
 async fn last_arrival(services: &Services, stream: &Stream) -> Option<Timestamp> {
     let closed = stream.shards.values().filter_map(|shard| shard.closed_at());

@@ -9,10 +9,10 @@ use anabranch_consumers::SiteConsumers;
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::copy_mark::OriginId;
 use anabranch_pipe_api::failover::{
-    CarriedConsumer, CarriedPositions, ConsumerPosition, PositionKind, Role, SOURCE_CONSUMERS,
-    StorePositionsInput, rules,
+    CarriedConsumer, CarriedPositions, ConsumerPosition, LocalTime, PositionKind, Role,
+    SOURCE_CONSUMERS, StorePositionsInput, rules,
 };
-use anabranch_pipe_api::pipe_state::{LEASES, PipeLease};
+use anabranch_pipe_api::pipe_state::{HEALTH, LEASES, MirrorProgress, PipeEntries, PipeLease};
 use anabranch_queues::Direction;
 use anabranch_wire::ApiError;
 use anabranch_wire::versioned_json::decode;
@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use super::moves::{self, Destination, LocalApplication};
+use super::originals::{OriginalSearch, progress_of};
 use super::positions::{consumers_of, local, measured};
 use crate::own_operations::{entries, find_stream};
 use crate::request::errors::invalid_argument;
@@ -31,7 +32,12 @@ pub(in crate::own_operations) async fn store_positions(
 ) -> Result<Value, ApiError> {
     let snapshot = services.snapshot();
     let stream = find_stream(&snapshot, &input.target_name)?;
-    let Some(carried) = store(services, input).await? else {
+    let mirror = &input.mirror_name;
+    let mut seen = entries::read(services, mirror, &[HEALTH, LEASES, SOURCE_CONSUMERS]).await?;
+    let progress = progress_of(&seen, mirror, stream).unwrap_or_default();
+    // The health changes all the time, so it must not be a condition of the write.
+    seen.remove(&format!("{HEALTH}{mirror}"));
+    let Some(carried) = store(services, seen, &progress, input).await? else {
         return Ok(json!({}));
     };
 
@@ -59,6 +65,7 @@ pub(in crate::own_operations) async fn store_positions(
             site: &site,
             stream,
             local,
+            originals: OriginalSearch::new(services, stream, &progress),
         };
         if let Err(error) = standby.follow(source, *role).await {
             warn!(stream = %stream.name, consumer = name, %error, "consumer does not follow the other site, retrying");
@@ -70,10 +77,11 @@ pub(in crate::own_operations) async fn store_positions(
 /// Returns the new entry. `None` if another worker has taken the mirror meanwhile.
 async fn store(
     services: &Services,
+    seen: PipeEntries,
+    progress: &MirrorProgress,
     input: StorePositionsInput,
 ) -> Result<Option<CarriedPositions>, ApiError> {
     let mirror = &input.mirror_name;
-    let seen = entries::read(services, mirror, &[LEASES, SOURCE_CONSUMERS]).await?;
     let lease_key = format!("{LEASES}{mirror}");
     let lease: Option<PipeLease> =
         (seen.get(&lease_key)).and_then(|it| decode(&lease_key, it).ok());
@@ -81,7 +89,13 @@ async fn store(
 
     let key = format!("{SOURCE_CONSUMERS}{mirror}");
     let before = CarriedPositions::stored(&seen, mirror);
-    let carried = CarriedPositions::after(before, lease.generation, input.asked_at, input.report);
+    let is_current = progress.generation == lease.generation
+        && progress.source_origin_id == Some(input.report.origin_id);
+    let mut carried =
+        CarriedPositions::after(before, lease.generation, input.asked_at, input.report);
+    if let Some(until) = progress.copied_until.filter(|_| is_current) {
+        carried.note_copied(LocalTime(until), local(services.now()));
+    }
     let is_stored = entries::replace(services, seen, &key, json!(carried)).await?;
     Ok(is_stored.then_some(carried))
 }
@@ -92,6 +106,7 @@ struct Standby<'a> {
     site: &'a SiteConsumers,
     stream: &'a Arc<Stream>,
     local: &'a ConsumerPosition,
+    originals: OriginalSearch<'a>,
 }
 
 impl Standby<'_> {
@@ -102,7 +117,12 @@ impl Standby<'_> {
             return Ok(());
         };
         let is_new = local.role != Some(role);
-        let is_behind = rules::follows(source, local);
+        let mut source = source.clone();
+        // The search is too costly for each report.
+        if rules::follows(&source, local) {
+            source = self.originals.limit(source, Some(local)).await;
+        }
+        let is_behind = rules::follows(&source, local);
         if is_behind {
             role.placed_at = Some(now);
         }

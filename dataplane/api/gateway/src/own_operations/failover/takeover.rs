@@ -20,12 +20,13 @@ use anabranch_pipe_api::pipe_state::{
 use anabranch_queues::Direction;
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::versioned_json::decode;
-use anabranch_wire::{Action, ApiError};
+use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde_json::json;
 use tracing::info;
 
 use super::gaps::{MirrorFacts, gaps};
 use super::moves::{self, Destination, LocalApplication};
+use super::originals::OriginalSearch;
 use super::positions::{consumers_of, local};
 use crate::access::Access;
 use crate::access::kinesis::ASSOCIATE_STREAMS_WITH_QUEUE;
@@ -33,7 +34,6 @@ use crate::own_operations::{OwnOperation, entries, find_stream};
 use crate::request::errors::{invalid_argument, tables_unavailable};
 use crate::services::Services;
 
-const OVERWRITES: &str = "it upserts, so records that arrive late from the other site can overwrite newer rows: see \"Late records\" in the manual";
 const NO_TWIN: &str =
     "it has no twin here, so nothing delivers its records while the other site is lost";
 const UNKNOWN_POSITION: &str = "the other site has never known its position";
@@ -42,6 +42,10 @@ const NOT_REPORTED: &str =
 const OLD_POSITION: &str = "it repeats everything since it was last seen";
 const OLD_START: &str =
     "it starts within a backlog that the mirror has copied, and may repeat all of it";
+const BEFORE_ORIGINALS: &str =
+    "it starts early, because the other site has not got the records that were put here";
+/// The mirror stores its positions every few seconds, so a write of that entry rarely meets another one.
+const WRITE_ATTEMPTS: usize = 5;
 /// The plan does not count the repeats of a consumer whose position is older than the copy by more than this.
 const POSITION_AGE_MAX_MILLIS: i64 = 60_000;
 
@@ -110,6 +114,9 @@ pub(in crate::own_operations) async fn fail_over(
     plan.positions_at = Some(carried.asked_at);
     plan.caught_up_until = plan.copied_until.min(carried.copied_back_until());
     plan.has_way_back = carried.report.way_back.is_some();
+    if !input.dry_run {
+        note_failover(services, name).await?;
+    }
     takeover.add_steps(&mut plan).await;
     if !input.dry_run {
         // A source that returns now must learn of the failover with its first report.
@@ -126,6 +133,23 @@ pub(in crate::own_operations) async fn fail_over(
         is_paused: is_paused && (plan.steps.iter()).any(|it| it.action != FailoverAction::Keep),
     });
     Ok(plan)
+}
+
+/// Lets the pipes of the mirror's target recognise late copies. That has to come before any of them runs.
+async fn note_failover(services: &Services, mirror: &str) -> Result<(), ApiError> {
+    let key = format!("{SOURCE_CONSUMERS}{mirror}");
+    for _ in 0..WRITE_ATTEMPTS {
+        let seen = entries::read(services, mirror, &[SOURCE_CONSUMERS]).await?;
+        let Some(mut carried) = CarriedPositions::stored(&seen, mirror) else {
+            return Ok(());
+        };
+        carried.note_failover(local(services.now()));
+        if entries::replace(services, seen, &key, json!(carried)).await? {
+            return Ok(());
+        }
+    }
+    let message = format!("The positions of the mirror {mirror} keep changing. Try again.");
+    Err(ApiError::new(ErrorKind::ServiceUnavailable, message))
 }
 
 /// The failover of one mirror.
@@ -166,14 +190,16 @@ impl Takeover<'_> {
         }
     }
 
-    async fn step(&self, source: &CarriedConsumer) -> FailoverStep {
-        let there = &source.position;
+    async fn step(&self, reported: &CarriedConsumer) -> FailoverStep {
+        let there = &reported.position;
+        let here = self.position_here(there);
+        let originals = OriginalSearch::new(self.services, self.stream, self.progress);
+        let source = &originals.limit(reported.clone(), here.as_ref()).await;
         let mut step = FailoverStep {
             start: source.start,
             is_ambiguous: there.detail == ConsumerDetail::IsAmbiguous,
             ..FailoverStep::new(there, FailoverAction::Fail, source.seen_at)
         };
-        let here = self.position_here(there);
         let action = match rules::action(source, self.twin(there, here.as_ref())) {
             Ok(action) => action,
             Err(obstacle) => {
@@ -199,7 +225,7 @@ impl Takeover<'_> {
         }
         // The position of an idle twin says nothing about a consumer that stays where it is.
         if action != FailoverAction::Activate || there.work != Work::None {
-            step.problem = self.gap(source).map(str::to_owned).or(step.problem);
+            step.problem = self.gap(reported).map(str::to_owned).or(step.problem);
         }
         let start = match action {
             FailoverAction::Activate => here.and_then(|it| it.processed_until),
@@ -212,9 +238,8 @@ impl Takeover<'_> {
         } else {
             step.repeated_seconds = start.and_then(|start| self.repeated_seconds(there, start));
         }
-        let is_pipe = there.kind == PositionKind::Pipe;
-        if is_pipe && self.site.health(&there.name).is_some_and(|it| it.upserts) {
-            step.warnings.push(OVERWRITES.to_owned());
+        if source.start < reported.start {
+            step.warnings.push(BEFORE_ORIGINALS.to_owned());
         }
         step
     }
@@ -235,7 +260,7 @@ impl Takeover<'_> {
         let mut step = FailoverStep::new(twin, action, self.carried.asked_at);
         step.problem = is_pipe.then(|| NOT_REPORTED.to_owned());
         if !self.input.dry_run
-            && let Err(error) = self.activate(twin, PipeEntries::new()).await
+            && let Err(error) = self.activate(twin, None, PipeEntries::new()).await
         {
             step.action = FailoverAction::Fail;
             step.problem = Some(error.to_string());
@@ -360,20 +385,21 @@ impl Takeover<'_> {
         if there.detail == ConsumerDetail::IsPaused && action != FailoverAction::Keep {
             pause.insert(format!("{PAUSED}{}", there.name), json!(true));
         }
-        self.activate(there, pause).await
+        self.activate(there, there.role, pause).await
     }
 
-    /// Stores the active role of a consumer, together with `entries`. The role outranks that of `consumer`.
+    /// Stores the active role of a consumer, together with `entries`. The role outranks that at the `source`.
     async fn activate(
         &self,
         consumer: &ConsumerPosition,
+        source: Option<Role>,
         mut entries: PipeEntries,
     ) -> Result<(), ApiError> {
         let ConsumerPosition { kind, name, .. } = consumer;
         let stream = self.stream.name.as_str();
         let source_id = self.carried.report.origin_id;
         let now = local(self.services.now());
-        let role = Role::active(self.role(consumer), consumer.role, source_id, now);
+        let role = Role::active(self.role(consumer), source, source_id, now);
         entries.insert(Role::key(*kind, stream, name), json!(role));
         entries::write(self.services, PipeEntries::new(), entries).await?;
         info!(stream, consumer = name, "consumer is active at this site");

@@ -112,6 +112,7 @@ impl PipeReport {
         let mut progress = facts.mirror.clone()?;
         if facts.mirror_target != stream {
             progress.copied_until = None;
+            progress.only_copies_until = None;
         }
         Some(progress)
     }
@@ -125,10 +126,10 @@ impl PipeReport {
             .is_some_and(|it| it.started_at.is_none())
     }
 
-    /// Sets [`MirrorProgress::returns_copies_until`].
-    pub(crate) fn return_copies_until(&self, time: Option<i64>) {
+    /// Changes the progress, if this is a mirror.
+    pub(crate) fn update_mirror(&self, change: impl FnOnce(&mut MirrorProgress)) {
         if let Some(progress) = &mut self.facts.lock().mirror {
-            progress.returns_copies_until = time;
+            change(progress);
         }
     }
 

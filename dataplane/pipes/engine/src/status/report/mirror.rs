@@ -69,6 +69,7 @@ pub(super) fn resumed(
     progress.endpoint = endpoint.as_ref().map(ToString::to_string);
     if health.stream != pipe.local_stream() {
         progress.copied_until = None;
+        progress.only_copies_until = None;
     }
     Some(progress)
 }

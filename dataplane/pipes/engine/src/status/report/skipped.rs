@@ -15,6 +15,8 @@ pub struct SkippedRecords {
     pub misrouted: Count,
     /// The copies in the source of a mirror that have come from its target.
     pub omitted: Count,
+    /// The copies that a target stream has not stored, because their records have come from there.
+    pub returned: Count,
 }
 
 /// A number of records.
@@ -61,6 +63,8 @@ impl SkippedRecords {
             self.omitted.in_words().map(|count| {
                 format!("the mirror left out {count} that its source has copied from its target")
             }),
+            (self.returned.in_words())
+                .map(|count| format!("the target left out {count} that it has already")),
             (!unmapped.is_empty()).then(|| unmapped.to_owned()),
         ];
         let notes: Vec<_> = notes.into_iter().flatten().collect();

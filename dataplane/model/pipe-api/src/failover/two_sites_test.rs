@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_pipe_api::failover::rules::{self, Movement, Obstacle, Twin};
-use anabranch_pipe_api::failover::{
+use serde_json::json;
+
+use super::rules::{self, Movement, Obstacle, Twin};
+use super::{
     CarriedConsumer, CarriedPositions, ConsumerDetail, ConsumerPosition, FailoverAction, LocalTime,
     PositionKind, PositionReport, Role, WayBack,
 };
-use serde_json::json;
-
-use super::is_nightly;
 
 const KINDS: [PositionKind; 3] = [
     PositionKind::Application,
@@ -50,12 +49,20 @@ struct Site {
     /// Whether its mirror cannot reach the other site.
     is_cut_off: bool,
     has_standby_pipe: bool,
+    mirror: Mirror,
     shards: [Vec<Record>; SHARDS],
     consumers: [Option<Consumer>; 3],
     roles: [Option<Role>; 3],
-    /// The origin ID of the mirror's source, and the next record in each shard of that.
+}
+
+#[derive(Default)]
+struct Mirror {
+    is_deleted: bool,
+    generation: u64,
+    /// The origin ID of the source, and the next record in each shard of that.
     source_id: Option<i64>,
-    copied: [usize; SHARDS],
+    next: [usize; SHARDS],
+    copied_since: Option<LocalTime>,
     copied_until: Option<LocalTime>,
     carried: Option<CarriedPositions>,
 }
@@ -95,6 +102,21 @@ impl Site {
             },
             ..ConsumerPosition::new(KINDS[kind], NAME)
         })
+    }
+
+    /// Lowers the start of `source` to the first original that it has not had.
+    fn before_originals(&self, mut source: CarriedConsumer, now: LocalTime) -> CarriedConsumer {
+        let local = self.position(index_of(&source), now);
+        let periods = rules::unseen_periods(&source, local.as_ref());
+        let source_id = self.mirror.carried.as_ref().map(|it| it.report.origin_id);
+        let records = self.shards.iter().flatten();
+        let originals = records.filter(|record| record.copied_from != source_id);
+        let arrivals = originals.map(|record| record.arrival);
+        let is_unseen = |arrival: &LocalTime| periods.iter().any(|it| it.contains(arrival));
+        if let Some(first) = arrivals.filter(is_unseen).min() {
+            source.stop_at_original(first);
+        }
+        source
     }
 
     fn create(&mut self, kind: usize, start: LocalTime, now: LocalTime) {
@@ -206,20 +228,35 @@ impl Pair {
         let source_id = self.sites[1 - site].origin_id;
         let source = self.sites[1 - site].shards.clone();
         let own = &mut self.sites[site];
-        if own.source_id.replace(source_id) != Some(source_id) {
-            own.copied = [0; SHARDS];
+        if own.mirror.source_id.replace(source_id) != Some(source_id) {
+            own.mirror.next = [0; SHARDS];
+            own.mirror.copied_since = None;
         }
         for (shard, records) in source.iter().enumerate() {
-            let new = records[own.copied[shard]..].iter();
+            let new = records[own.mirror.next[shard]..].iter();
             let new = new.filter(|record| record.copied_from != Some(own.origin_id));
             own.shards[shard].extend(new.map(|record| Record {
                 id: record.id,
                 arrival: now,
                 copied_from: Some(source_id),
             }));
-            own.copied[shard] = records.len();
+            own.mirror.next[shard] = records.len();
         }
-        own.copied_until = Some(now);
+        own.mirror.copied_until = Some(now);
+    }
+
+    /// Moves the mirror of `site` to the end of its source.
+    fn move_mirror(&mut self, site: usize) {
+        let now = self.clock(site);
+        let source = &self.sites[1 - site];
+        self.sites[site].mirror = Mirror {
+            generation: self.now.unsigned_abs(),
+            source_id: Some(source.origin_id),
+            next: std::array::from_fn(|shard| source.shards[shard].len()),
+            copied_since: Some(now),
+            carried: self.sites[site].mirror.carried.clone(),
+            ..Mirror::default()
+        };
     }
 
     /// Carries the positions to `site`, whose consumers then stand by and follow.
@@ -227,17 +264,18 @@ impl Pair {
         let source = &self.sites[1 - site];
         let time = self.clock(1 - site);
         let own_id = self.sites[site].origin_id;
-        let has_way_back = source.source_id == Some(own_id);
-        let mirrors_another = source.source_id.is_some_and(|id| id != own_id);
+        let has_way_back = source.mirror.source_id == Some(own_id);
+        let mirrors_another = source.mirror.source_id.is_some_and(|id| id != own_id);
         let report = PositionReport {
             origin_id: source.origin_id,
             time,
             way_back: has_way_back.then_some(WayBack {
-                copied_until: source.copied_until,
+                copied_since: source.mirror.copied_since,
+                copied_until: source.mirror.copied_until,
                 has_dead_letters: false,
                 has_dropped_records: false,
             }),
-            without_way_back_at: mirrors_another.then_some(time),
+            without_way_back_at: (mirrors_another || source.mirror.is_deleted).then_some(time),
             last_arrival: None,
             consumers: (0..3)
                 .filter_map(|kind| source.position(kind, time))
@@ -247,11 +285,17 @@ impl Pair {
         let report = serde_json::from_value(json!(report)).expect("the same shape");
         let now = self.clock(site);
         let own = &mut self.sites[site];
-        let carried = CarriedPositions::after(own.carried.take(), 0, now, report);
-        own.carried = Some(carried.clone());
+        let mirror = &mut own.mirror;
+        let mut carried =
+            CarriedPositions::after(mirror.carried.take(), mirror.generation, now, report);
+        if let Some(until) = mirror.copied_until {
+            carried.note_copied(until, now);
+        }
+        mirror.carried = Some(carried.clone());
         for (source, taken) in carried.taken_from(own.origin_id) {
             let kind = index_of(&source);
             let own = &mut self.sites[site];
+            let source = own.before_originals(source, now);
             let local = own.position(kind, now);
             let role = Role::standby(own.roles[kind], taken, now);
             let Some((local, mut role)) = local.zip(role) else {
@@ -273,13 +317,14 @@ impl Pair {
     /// Runs the command at `site`, and returns whether it has moved a consumer.
     fn fail_over(&mut self, site: usize) -> Result<bool, String> {
         let now = self.clock(site);
-        let Some(carried) = self.sites[site].carried.clone() else {
+        let Some(carried) = self.sites[site].mirror.carried.clone() else {
             return Ok(false);
         };
         let mut has_moved = false;
         for source in carried.consumers() {
             let kind = index_of(&source);
             let own = &mut self.sites[site];
+            let source = own.before_originals(source, now);
             let local = own.position(kind, now);
             let is_running = KINDS[kind] == PositionKind::Application
                 && (own.consumers[kind].as_ref()).is_some_and(|it| it.has_workers);
@@ -325,7 +370,7 @@ impl Pair {
     /// The other site takes all consumers, and `site` returns empty. Its consumers come later, at the end of its stream.
     fn rebuild(&mut self, site: usize) -> Result<(), String> {
         let other = &mut self.sites[1 - site];
-        if other.is_down || other.carried.is_none() || other.consumers[1].is_none() {
+        if other.is_down || other.mirror.carried.is_none() || other.consumers[1].is_none() {
             return Ok(());
         }
         other.is_cut_off = false;
@@ -356,10 +401,11 @@ impl Pair {
         let site = fastrand::usize(..2);
         let kind = fastrand::usize(..3);
         let now = self.clock(site);
-        let is_linked = !self.sites[site].is_cut_off && !self.sites[1 - site].is_down;
+        let is_other_down = self.sites[1 - site].is_down;
         let own = &mut self.sites[site];
+        let is_linked = !own.is_cut_off && !is_other_down && !own.mirror.is_deleted;
         let event = fastrand::u32(..1_000);
-        if event < 100 {
+        if event < 107 {
             self.history.push(format!(
                 "{now:?}: event {event} at site {site} for kind {kind}"
             ));
@@ -383,8 +429,15 @@ impl Pair {
                     return Err("a repeated command moves a consumer".to_owned());
                 }
             }
-            // Nobody owes a consumer the records that were put at its site before it was created there.
-            100..250 if own.consumers.iter().all(Option::is_some) => self.put(site),
+            100..101 => {
+                own.mirror = Mirror {
+                    is_deleted: true,
+                    ..Mirror::default()
+                };
+            }
+            101..106 => own.mirror.is_deleted = false,
+            106..107 if is_linked => self.move_mirror(site),
+            107..250 => self.put(site),
             250..400 if is_linked => self.copy(site),
             400..600 if is_linked => self.carry(site)?,
             600.. => {
@@ -409,6 +462,12 @@ impl Pair {
 
     /// Both sites return, and one takes all consumers. The other must stand by, and each consumer must get every record.
     fn end(&mut self) -> Result<(), String> {
+        // A mirror that has left out records copies its source again.
+        for site in &mut self.sites {
+            if site.mirror.is_deleted || site.mirror.copied_since.is_some() {
+                site.mirror = Mirror::default();
+            }
+        }
         let site = fastrand::usize(..2);
         let now = self.clock(site);
         let own = &mut self.sites[site];
@@ -441,7 +500,8 @@ impl Pair {
 
 #[test]
 fn no_history_of_two_sites_skips_a_record_or_undoes_work() {
-    for seed in 1..=if is_nightly() { 3_000 } else { 100 } {
+    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some();
+    for seed in 1..=if is_nightly { 3_000 } else { 100 } {
         fastrand::seed(seed);
         let mut sites = Pair::new();
         let result = (0..STEPS).try_for_each(|_| sites.step());

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
-from pipes.mirrors import Mirror, OtherSite
+from pipes.mirrors import Mirror, OtherSite, split
 from pipes.stand_ins import Moto
 from pipes.test_catalog import apply, pipe
 from pipes.test_control import anabranch
@@ -43,6 +43,28 @@ def test_try_reads_the_source_and_writes_nothing(site, server):
         refused = try_pipe(server, mirror.manifest(**source))
         assert refused.returncode != 0 and cause in refused.stderr, refused
     assert mirror.copies() == []
+
+
+def test_a_mirror_counts_what_a_purge_of_its_source_has_taken():
+    """The shards are closed or open, and have had a copied record or not."""
+    with Server() as source, Server() as server:
+        mirror = Mirror(source, server, shards=2)
+        mirror.write(keys=3)
+        anabranch(source, "streams", "purge", mirror.name, "--yes")
+        mirror.write(keys=1)
+        apply(server, mirror.manifest())
+        anabranch(server, "pipe", "wait", mirror.name)
+        server.stop()
+        mirror.write(keys=20)
+        split(mirror.there, mirror.name)
+        mirror.write(keys=30)
+        anabranch(source, "streams", "purge", mirror.name, "--yes")
+        server.start()
+        command = [binary(), "pipe", "wait", mirror.name, "--endpoint-url", server.endpoint]
+        waited = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        assert waited.returncode == 3 and "50 records expired or were purged" in waited.stderr, waited
+        assert "were purged before the pipe read them" in mirror.listed()["LastError"]
+        assert len(mirror.copies()) == 1
 
 
 @pytest.mark.nightly

@@ -77,7 +77,7 @@ def test_a_false_alarm_is_called_off_and_does_not_spoil_the_next_failover(pair):
     assert first.run("failover").count("continue at its own position") >= 2
     assert first.process("billing") == jobs(first) == set()
     wait_for_status(second, "standing by")
-    assert "Healthy" in first.run("status", "orders")
+    wait_for_status(first, "Healthy")
 
     second.run("pipe", "wait", "mirror-orders")
     leave_behind(first, second)
@@ -255,32 +255,79 @@ def test_a_dead_letter_of_the_mirror_is_skipped_at_neither_site(pair):
     assert any(data.startswith(b"large") for data in first.process("billing"))
 
 
-@pytest.mark.nightly
-def test_a_failover_warns_of_upserts_and_the_trigger_of_the_manual_keeps_newer_rows(pair, postgres):
+class SharedTable:
+    """A table that a pipe with `upsert` and its twin keep."""
+
+    def __init__(self, pair: tuple[Site, Site], postgres) -> None:
+        self.postgres, self.name = postgres, k.unique_name("orders").replace("-", "")
+        postgres.query(f"CREATE TABLE {self.name} (id int PRIMARY KEY, state text)")
+        upsert = {"key": ["id"], "deleteWhen": [{"data": {"state": ["deleted"]}}]}
+        spec = {"stream": "orders", "to": {"postgresql": {"url": postgres.url, "table": self.name, "upsert": upsert}}}
+        for site, is_standby in zip(pair, (False, True), strict=True):
+            apply(site.server, manifests({self.name: spec | {"standby": is_standby}}))
+        for site in pair:
+            eventually(lambda site=site: self.name in site.starts(), what="the position of the twin")
+
+    def change(self, site: Site, number: int, state: str) -> None:
+        data = json.dumps({"id": number, "state": state}).encode()
+        site.kinesis.put_record(StreamName="orders", PartitionKey=str(number), Data=data)
+
+    def rows(self) -> dict[int, str]:
+        return dict(self.postgres.query(f"SELECT id, state FROM {self.name}"))
+
+    def wait_for(self, rows: dict[int, str]) -> None:
+        eventually(lambda: self.rows() == rows, what=f"the rows {rows}", details=self.rows)
+
+
+def test_neither_a_repeat_nor_a_late_copy_overwrites_a_newer_row(pair, postgres):
     first, second = pair
-    postgres.query("CREATE TABLE orders (id int PRIMARY KEY, version int, state text)")
-    postgres.query(saved("keep-newer.sql"))
-    spec = {"stream": "orders", "to": {"postgresql": {"url": postgres.url, "table": "orders", "upsert": {"key": ["id"]}}}}
-    apply(first.server, manifests({"table": spec}))
-    apply(second.server, manifests({"table": spec | {"standby": True}}))
-    second.wait_for_positions("table")
-
-    def change(site: Site, version: int, state: str) -> None:
-        data = json.dumps({"id": 1, "version": version, "state": state}).encode()
-        site.kinesis.put_record(StreamName="orders", PartitionKey="1", Data=data)
-        site.run("pipe", "wait", "table")
-
+    table = SharedTable(pair, postgres)
+    table.change(first, 3, "new")
+    eventually(second.stored, what="the copy")
     first.link.silence()
-    change(first, 1, "paid")
-    assert "pipe table of orders: it upserts" in second.run("failover")
-    eventually(lambda: listed(second.server, "table")["State"] == "running", what="the twin")
-    change(second, 2, "shipped")
+    for number in (1, 2, 3):
+        table.change(first, number, "paid")
+    table.wait_for({1: "paid", 2: "paid", 3: "paid"})
+    first.server.kill()
+    second.run("failover")
+    table.change(second, 1, "shipped")
+    table.change(second, 2, "deleted")
+    table.wait_for({1: "shipped", 3: "paid"})
+
+    first.server.start()
     first.link.repair()
-    for pipe in ("mirror-orders", "table"):
-        second.run("pipe", "wait", pipe)
-    assert listed(second.server, "table")["Counts"]["Delivered"] == 2
-    assert postgres.query("SELECT state FROM orders") == [("shipped",)]
-    postgres.query("DROP TABLE orders")
+    second.run("pipe", "wait", "mirror-orders")
+    assert "dead-lettered or discarded 3 records" in second.run("pipe", "wait", table.name, status=3)
+    assert "arrived late" in second.run("pipe", "dead", table.name)
+    assert table.rows() == {1: "shipped", 3: "paid"}
+
+    # The mirror has caught up, so a producer that still writes to the first site is not late.
+    table.change(first, 4, "new")
+    table.wait_for({1: "shipped", 3: "paid", 4: "new"})
+
+
+@pytest.mark.nightly
+def test_the_backlog_of_a_returning_site_waits_until_it_knows_who_has_the_pipe(pair, postgres):
+    first, second = pair
+    table = SharedTable(pair, postgres)
+    first.run("pipe", "pause", table.name)
+    eventually(lambda: listed(first.server, table.name)["State"] == "paused", what="the pause")
+    table.change(first, 1, "paid")
+    eventually(second.stored, what="the copy")
+    for site in pair:
+        site.link.silence()
+    second.run("failover")
+    second.run("pipe", "resume", table.name)
+    table.change(second, 1, "shipped")
+    table.wait_for({1: "shipped"})
+
+    leave_behind(first, second)
+    first.run("pipe", "resume", table.name)
+    wait_for_status(first, "the other site may have taken the pipe")
+    for site in pair:
+        site.link.repair()
+    eventually(lambda: listed(first.server, table.name)["State"] == "standing by", seconds=60, what="the standby")
+    assert table.rows() == {1: "shipped"}
 
 
 @pytest.mark.nightly

@@ -128,24 +128,49 @@ def test_two_mirrors_copy_no_record_back(tmp_path, is_fan_out):
 
 @needs_faketime
 @pytest.mark.parametrize("is_fan_out", [False, True], ids=["polling", "fan-out"])
-def test_a_lone_mirror_returns_an_archive_and_counts_the_later_copies(tmp_path, is_fan_out):
+def test_a_lone_mirror_returns_only_the_records_that_their_origin_has_lost(tmp_path, is_fan_out):
     with sites(tmp_path) as (first, second):
         arns = [create(site.kinesis, "orders", 1) for site in (first, second)]
         archived = first.write("archived")
         second.mirror(first)
         second.run("pipe", "wait", "mirror-orders")
+        first.run("streams", "purge", "orders", "--yes")
+        kept = first.write("kept")
+        second.run("pipe", "wait", "mirror-orders")
         second.run("pipe", "delete", "mirror-orders")
         first.mirror(second, **({"consumerArn": register(second.kinesis, arns[1])} if is_fan_out else {}))
         first.run("pipe", "wait", "mirror-orders")
-        assert first.stored() == sorted(2 * list(archived))
+        assert first.stored() == sorted(archived | kept)
+        eventually(lambda: "the target left out 10 records" in first.run("status", "orders"), what="the count")
 
         # This mirror finds the opposite one, and so leaves out what that has returned.
         second.mirror(first)
-        for site in (second, first):
-            site.run("pipe", "wait", "mirror-orders")
-        assert first.stored() == second.stored() == sorted(2 * list(archived))
-        for site in (second, first):
-            eventually(lambda site=site: "the mirror left out 10 records" in site.run("status", "orders"), what="the count")
+        second.run("pipe", "wait", "mirror-orders")
+        assert all(second.stored().count(it) == 1 for it in archived)
+        eventually(lambda: "the mirror left out 10 records" in second.run("status", "orders"), what="the count")
+
+
+@needs_faketime
+def test_without_a_way_back_a_moved_consumer_starts_at_the_first_record_that_was_put_here(tmp_path):
+    with sites(tmp_path) as (first, second):
+        arn = create(first.kinesis, "orders", 1)
+        create(second.kinesis, "orders", 2)
+        second.mirror(first)
+        first.add_application("billing")
+        assert first.write("processed") == first.process("billing")
+        second.run("pipe", "wait", "mirror-orders")
+        leave_behind(first, second)
+        originals = second.write("original")
+        leave_behind(first, second)
+        leave_behind(first, second)
+        second.wait_for_positions("billing")
+
+        leases, file = tmp_path / "leases.json", tmp_path / "mirror.yaml"
+        leases.write_text(json.dumps({"Items": first.dynamodb.scan(TableName="billing")["Items"]}))
+        file.write_text(manifest("mirror-orders", {"arn": arn, "endpoint": first.link.endpoint}, "orders"))
+        second.run("consumers", "import", "imported", "--leases", str(leases), "-f", str(file))
+        assert "billing of orders: it starts early" in second.run("failover")
+        assert second.process("billing") == second.process("imported") == originals
 
 
 class Audit(StandIn):

@@ -34,8 +34,8 @@ def webhook(url: str) -> dict:
 @pytest.mark.parametrize(
     ("target", "response", "reason"),
     [
-        (iceberg, (401, {"x-session": MARK}, "expired"), "401 Unauthorized, json: expired"),
-        (iceberg, (200, {}, {"unknown": MARK}), "Failed to parse response"),
+        (iceberg, (401, {"x-session": MARK}, "expired"), "401 Unauthorized: expired"),
+        (iceberg, (200, {}, {"unknown": MARK}), "not that of an Iceberg catalog"),
         (s3, (403, {}, S3_ERROR), "AccessDenied: No"),
         (webhook, (404, {}, f"Cannot POST /{MARK}"), "Cannot POST"),
     ],

@@ -3,32 +3,22 @@
 //! The properties have the names that the clients for Java and Python use.
 
 use std::collections::HashMap;
-use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_aws::Renewing;
-use anabranch_aws::transfer::POOL_IDLE_MAX;
 use anabranch_crds::pipe::IcebergTarget;
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::{DeliveryError, shorten};
-use async_trait::async_trait;
 use iceberg::io::{S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN};
-use iceberg::{Error, ErrorKind};
-use iceberg_catalog_rest::{
-    AuthManager, AuthSession, HttpClient, HttpRequest, NoopAuthManager, OAuth2Manager,
-    RestCatalogBuilder,
-};
-use reqwest::header::AUTHORIZATION;
+use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName};
+use reqwest::{Body, Client, Request};
 use serde_json::Value;
 
-use super::client::CONNECT_TIMEOUT;
+use super::client::{build, client_builder};
 use super::http::sensitive_header;
-use super::redirect::is_followed;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
-use super::vended_keys::{VendedKeys, headers_in};
-use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured};
+use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured, redirect_policy};
 
 /// The header that asks the catalog for temporary credentials for the object store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
@@ -38,26 +28,24 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 /// The lifetime of a token without `expires_in`.
 const TOKEN_LIFETIME: Duration = Duration::from_mins(10);
 
-type Properties = HashMap<String, String>;
+pub(super) type Properties = HashMap<String, String>;
 
-/// What it takes to open a catalog and the buckets of its tables.
+/// What it takes to reach a catalog and the buckets of its tables.
 pub(crate) struct IcebergConnection {
-    pub builder: RestCatalogBuilder,
-    pub properties: Properties,
-    pub stores: S3Stores,
-    pub token: CatalogToken,
-    pub vended: VendedKeys,
+    pub(super) client: Client,
+    pub(super) authentication: Authentication,
+    pub(super) stores: S3Stores,
+    /// The properties of the manifest, and the URL of the catalog as `uri`.
+    pub(super) properties: Properties,
 }
 
-/// The OAuth token of a catalog, if it uses one.
-#[derive(Clone, Debug)]
-pub(crate) struct CatalogToken(Arc<Renewing<String>>);
-
-impl CatalogToken {
-    /// Renews the token after an error of the catalog. A catalog that has restarted may have forgotten a token that has not expired.
-    pub(crate) fn renew_soon(&self) {
-        self.0.renew_soon();
-    }
+pub(super) enum Authentication {
+    /// The property `token`, if there is one.
+    FixedToken,
+    /// The client credentials flow of OAuth 2.
+    OAuth(Renewing<String>),
+    Signature(AwsSigner),
+    None,
 }
 
 impl Connector<'_> {
@@ -83,22 +71,9 @@ impl Connector<'_> {
             .and_system_cas()
             .config(Verification::ChainAndName)?;
 
-        // The library of the catalog has another version of `reqwest`.
-        let redirects = iceberg_http::redirect::Policy::custom(|attempt| {
-            if is_followed(attempt.status(), attempt.previous(), attempt.url()) {
-                attempt.follow()
-            } else {
-                attempt.stop()
-            }
-        });
-        let client = iceberg_http::Client::builder()
-            .use_preconfigured_tls(tls.clone())
-            .redirect(redirects)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_idle_timeout(POOL_IDLE_MAX)
-            .read_timeout(TIMEOUT)
-            .build()
-            .map_err(|error| misconfigured(with_causes(&error)))?;
+        let client = client_builder(tls.clone())
+            .redirect(redirect_policy())
+            .read_timeout(TIMEOUT);
 
         let keys = settings.aws_credentials.as_deref();
         let region = region_in(&properties);
@@ -107,26 +82,19 @@ impl Connector<'_> {
             None => self.aws_identity(region),
         };
 
-        let token = CatalogToken(Arc::new(Renewing::default()));
-        let manager = self.auth_manager(settings, &properties, &token)?;
-        let vended = VendedKeys::new(client.clone(), manager);
         Ok(IcebergConnection {
-            builder: RestCatalogBuilder::default()
-                .with_client(client)
-                .with_auth_manager(vended.clone()),
+            client: build(client)?,
+            authentication: self.authentication(&properties, keys)?,
             stores: S3Stores::new(tls, identity)?,
             properties,
-            token,
-            vended,
         })
     }
 
-    fn auth_manager(
+    fn authentication(
         &self,
-        settings: &IcebergTarget,
         properties: &Properties,
-        token: &CatalogToken,
-    ) -> Result<Arc<dyn AuthManager>, DeliveryError> {
+        aws_secret: Option<&str>,
+    ) -> Result<Authentication, DeliveryError> {
         let has = |name: &str| properties.contains_key(name);
         let is = |name: &str, value: &str| {
             properties
@@ -134,19 +102,14 @@ impl Connector<'_> {
                 .is_some_and(|set| set.eq_ignore_ascii_case(value))
         };
         if is(AUTH_TYPE, "sigv4") || is("rest.sigv4-enabled", "true") {
-            let signer = self.catalog_signer(properties, settings.aws_credentials.as_deref())?;
-            Ok(Arc::new(Signatures(signer)))
-        } else if is(AUTH_TYPE, "none")
-            || ![AUTH_TYPE, "credential", "token", "oauth2-server-uri"]
-                .into_iter()
-                .any(has)
-        {
-            Ok(Arc::new(NoopAuthManager))
+            let signer = self.catalog_signer(properties, aws_secret)?;
+            Ok(Authentication::Signature(signer))
+        } else if is(AUTH_TYPE, "none") {
+            Ok(Authentication::None)
         } else if has("credential") {
-            Ok(Arc::new(token.clone()))
+            Ok(Authentication::OAuth(Renewing::default()))
         } else if is(AUTH_TYPE, "oauth2") || !has(AUTH_TYPE) {
-            let endpoint = format!("{}/v1/oauth/tokens", settings.catalog);
-            Ok(Arc::new(OAuth2Manager::new(endpoint)))
+            Ok(Authentication::FixedToken)
         } else {
             Err(misconfigured(
                 "rest.auth.type must be none, oauth2 or sigv4",
@@ -186,151 +149,118 @@ impl Connector<'_> {
     }
 }
 
-/// Wraps an error for the library, which passes on only its own errors. The cause stays their source.
-fn in_catalog(error: DeliveryError) -> Error {
-    Error::new(ErrorKind::Unexpected, "cannot authenticate").with_source(error)
-}
-
-#[derive(Clone, Debug)]
-struct Signatures(AwsSigner);
-
-#[async_trait]
-impl AuthManager for Signatures {
-    async fn init_session(
+impl Authentication {
+    pub(super) async fn apply(
         &self,
-        _: &HttpClient,
-        _: &Properties,
-    ) -> iceberg::Result<Box<dyn AuthSession>> {
-        Ok(Box::new(self.clone()))
-    }
-
-    async fn catalog_session(
-        &self,
-        _: &HttpClient,
-        _: &Properties,
-    ) -> iceberg::Result<Arc<dyn AuthSession>> {
-        Ok(Arc::new(self.clone()))
-    }
-}
-
-#[async_trait]
-impl AuthSession for Signatures {
-    async fn authenticate(&self, request: &mut HttpRequest) -> iceberg::Result<()> {
-        let method = request.method().clone();
-        let url = request.url_str().to_owned();
-        let body = request.body().as_bytes().unwrap_or_default().to_vec();
-        self.0
-            .sign(&method, &url, request.headers_mut(), &body)
-            .await
-            .map_err(in_catalog)
-    }
-}
-
-#[async_trait]
-impl AuthManager for CatalogToken {
-    async fn init_session(
-        &self,
-        client: &HttpClient,
+        client: &Client,
         properties: &Properties,
-    ) -> iceberg::Result<Box<dyn AuthSession>> {
-        Ok(Box::new(OAuthSession::new(self, client, properties)))
-    }
-
-    async fn catalog_session(
-        &self,
-        client: &HttpClient,
-        properties: &Properties,
-    ) -> iceberg::Result<Arc<dyn AuthSession>> {
-        Ok(Arc::new(OAuthSession::new(self, client, properties)))
-    }
-}
-
-/// The client credentials flow of OAuth 2. The library's own session never replaces its first token.
-struct OAuthSession {
-    token: CatalogToken,
-    client: HttpClient,
-    properties: Properties,
-}
-
-impl OAuthSession {
-    fn new(token: &CatalogToken, client: &HttpClient, properties: &Properties) -> Self {
-        Self {
-            token: token.clone(),
-            client: client.without_auth_session(),
-            properties: properties.clone(),
+        request: &mut Request,
+    ) -> Result<(), DeliveryError> {
+        let fixed = property(properties, "token").map(str::to_owned);
+        let token = match self {
+            Self::None => None,
+            Self::FixedToken => fixed,
+            Self::OAuth(token) => {
+                let token = token.get(fetch_token(client, properties)).await;
+                // A manifest can have a token besides the credential.
+                Some(token.or_else(|error| fixed.ok_or(error))?)
+            }
+            Self::Signature(signer) => {
+                let method = request.method().clone();
+                let url = request.url().to_string();
+                let body = request.body().and_then(Body::as_bytes);
+                let body = body.unwrap_or_default().to_vec();
+                return signer
+                    .sign(&method, &url, request.headers_mut(), &body)
+                    .await;
+            }
+        };
+        if let Some(token) = token {
+            let value = sensitive_header("the OAuth token", &format!("Bearer {token}"))?;
+            request.headers_mut().insert(AUTHORIZATION, value);
         }
-    }
-
-    fn property(&self, name: &str) -> Option<&str> {
-        let value = self.properties.get(name).map(|value| value.trim());
-        value.filter(|value| !value.is_empty())
-    }
-
-    /// Requests a token, and returns it with its lifetime.
-    async fn fetch(&self) -> Result<(String, Duration), DeliveryError> {
-        let mut form = HashMap::from([("grant_type", "client_credentials"), ("scope", "catalog")]);
-        let credential = self.property("credential").unwrap_or_default();
-        match credential.split_once(':') {
-            Some((id, secret)) => form.extend([("client_id", id), ("client_secret", secret)]),
-            None => form.extend([("client_secret", credential)]),
-        }
-        for name in ["scope", "audience", "resource"] {
-            form.extend(self.property(name).map(|value| (name, value)));
-        }
-
-        let headers = headers_in(&self.properties)?;
-        let default = format!(
-            "{}/v1/oauth/tokens",
-            self.property("uri").unwrap_or_default()
-        );
-        let url = self.property("oauth2-server-uri").unwrap_or(&default);
-        let response = self
-            .client
-            .post_form(url, &headers, &form)
-            .await
-            .map_err(|error| connection_failure(&error, with_causes(&error)))?;
-        let status = response.status();
-        if !status.is_success() {
-            let message = format!("no OAuth token: {status}: {}", shorten(response.body()));
-            return Err(match status.as_u16() {
-                400 | 401 | 403 => misconfigured(format!("{message}: check credential and scope")),
-                _ => DeliveryError::Target(message),
-            });
-        }
-
-        let issued: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-        let token = issued["access_token"]
-            .as_str()
-            .ok_or_else(|| DeliveryError::Target("the response has no OAuth token".to_owned()))?;
-        // Microsoft Entra sends the number as text.
-        let expires_in = &issued["expires_in"];
-        let seconds = expires_in
-            .as_u64()
-            .or_else(|| expires_in.as_str()?.parse().ok());
-        Ok((
-            token.to_owned(),
-            seconds.map_or(TOKEN_LIFETIME, Duration::from_secs),
-        ))
-    }
-}
-
-#[async_trait]
-impl AuthSession for OAuthSession {
-    async fn authenticate(&self, request: &mut HttpRequest) -> iceberg::Result<()> {
-        let token = self.token.0.get(self.fetch()).await;
-        // A manifest can have a token besides the credential.
-        let token = token.or_else(|error| self.property("token").map(str::to_owned).ok_or(error));
-        let value =
-            token.and_then(|token| sensitive_header("the OAuth token", &format!("Bearer {token}")));
-        request
-            .headers_mut()
-            .insert(AUTHORIZATION, value.map_err(in_catalog)?);
         Ok(())
     }
+
+    /// Renews the token after an error of the catalog. A catalog that has restarted may have forgotten a token that has not expired.
+    pub(super) fn renew_soon(&self) {
+        if let Self::OAuth(token) = self {
+            token.renew_soon();
+        }
+    }
 }
 
-impl fmt::Debug for OAuthSession {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OAuthSession").finish_non_exhaustive()
+/// Requests an OAuth token, and returns it with its lifetime.
+async fn fetch_token(
+    client: &Client,
+    properties: &Properties,
+) -> Result<(String, Duration), DeliveryError> {
+    let mut form = HashMap::from([("grant_type", "client_credentials"), ("scope", "catalog")]);
+    let credential = property(properties, "credential").unwrap_or_default();
+    match credential.split_once(':') {
+        Some((id, secret)) => form.extend([("client_id", id), ("client_secret", secret)]),
+        None => form.extend([("client_secret", credential)]),
     }
+    for name in ["scope", "audience", "resource"] {
+        form.extend(property(properties, name).map(|value| (name, value)));
+    }
+    let form = form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(form)
+        .finish();
+
+    let default = format!("{}/oauth/tokens", base_url(properties));
+    let request = client
+        .post(property(properties, "oauth2-server-uri").unwrap_or(&default))
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .headers(headers_in(properties)?)
+        .body(form);
+    let failed = |error: reqwest::Error| connection_failure(&error, with_causes(&error));
+    let response = request.send().await.map_err(failed)?;
+    let status = response.status();
+    let body = response.bytes().await.map_err(failed)?;
+    if !status.is_success() {
+        let message = format!("no OAuth token: {status}: {}", shorten(&body));
+        return Err(match status.as_u16() {
+            400 | 401 | 403 => misconfigured(format!("{message}: check credential and scope")),
+            _ => DeliveryError::Target(message),
+        });
+    }
+
+    let issued: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let token = issued["access_token"]
+        .as_str()
+        .ok_or_else(|| DeliveryError::Target("the response has no OAuth token".to_owned()))?;
+    // Microsoft Entra sends the number as text.
+    let expires_in = &issued["expires_in"];
+    let seconds = expires_in
+        .as_u64()
+        .or_else(|| expires_in.as_str()?.parse().ok());
+    Ok((
+        token.to_owned(),
+        seconds.map_or(TOKEN_LIFETIME, Duration::from_secs),
+    ))
+}
+
+fn property<'a>(properties: &'a Properties, name: &str) -> Option<&'a str> {
+    let value = properties.get(name).map(|value| value.trim());
+    value.filter(|value| !value.is_empty())
+}
+
+/// The start of each URL of the catalog.
+pub(super) fn base_url(properties: &Properties) -> String {
+    let uri = property(properties, "uri").unwrap_or_default();
+    format!("{}/v1", uri.trim_end_matches('/'))
+}
+
+/// The headers of the properties `header.NAME`.
+pub(super) fn headers_in(properties: &Properties) -> Result<HeaderMap, DeliveryError> {
+    let mut headers = HeaderMap::new();
+    for (name, value) in properties {
+        if let Some(header) = name.strip_prefix("header.") {
+            let header = HeaderName::try_from(header)
+                .map_err(|_| misconfigured(format!("the property {name} names no valid header")))?;
+            headers.insert(header, sensitive_header(name, value)?);
+        }
+    }
+    Ok(headers)
 }

@@ -6,6 +6,7 @@
 //! Secret.
 
 mod aws;
+mod catalog;
 mod client;
 mod http;
 mod iceberg;
@@ -17,7 +18,6 @@ mod secret_mask;
 mod secrets_in_errors;
 mod source;
 mod tls;
-mod vended_keys;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,8 +29,8 @@ use anabranch_crds::pipe::SecretKey;
 use anabranch_pipes_records::DeliveryError;
 
 pub(crate) use self::aws::{AwsCredentials, AwsSigner};
+pub(crate) use self::catalog::{CatalogTable, FileAccess, LoadedTable, VendedKeys};
 pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
-pub(crate) use self::iceberg::CatalogToken;
 pub(crate) use self::postgres::{
     PostgresPool, has_no_room, is_row_error, postgres_failure, quote, quote_table,
 };
@@ -38,10 +38,9 @@ pub(crate) use self::redirect::redirect_policy;
 pub use self::s3::s3_failure;
 pub(crate) use self::s3::{PROBE, S3Stores, is_not_implemented};
 pub use self::secret_mask::SecretMask;
-pub(crate) use self::secrets_in_errors::{without_catalog_details, without_signed_request};
+pub(crate) use self::secrets_in_errors::without_signed_request;
 pub use self::source::{SourceClient, is_rejected_position, source_problem};
 pub(crate) use self::tls::connection_failure;
-pub(crate) use self::vended_keys::VendedKeys;
 pub(crate) use anabranch_aws::{cause, is_aws_region};
 
 /// How long a batch may take while its requests make progress. Many shards can share a slow link.
@@ -84,6 +83,8 @@ pub struct Connector<'a> {
     connections: &'a Connections,
     /// See [`anabranch_pipe_api::pipe_state::is_zero_based_lease`]. The engine sets it only for the targets that depend on it.
     pub has_zero_based_lease: bool,
+    /// See `guards_fields` of [`anabranch_pipe_api::pipe_state::PipeLease`]. The engine sets it only for S3.
+    pub guards_fields: bool,
 }
 
 impl<'a> Connector<'a> {
@@ -92,6 +93,7 @@ impl<'a> Connector<'a> {
             secrets,
             connections,
             has_zero_based_lease: false,
+            guards_fields: false,
         }
     }
 

@@ -21,7 +21,7 @@ pub(crate) fn redirect_policy() -> Policy {
 }
 
 /// `previous` has the URLs of the requests so far.
-pub(super) fn is_followed(status: StatusCode, previous: &[Url], next: &Url) -> bool {
+fn is_followed(status: StatusCode, previous: &[Url], next: &Url) -> bool {
     let Some(last) = previous.last() else {
         return false;
     };

@@ -4,16 +4,15 @@ use std::borrow::Cow;
 use std::io::Write;
 use std::sync::Arc;
 
-use anabranch_crds::pipe::{Compression, FileFormat, TableCompression};
+use anabranch_crds::pipe::{Compression, FileFormat};
 use anabranch_pipes_records::mapping::{AddedFields, Mapper};
 use anabranch_pipes_records::{RecordError, UserRecord};
 use flate2::write::GzEncoder;
-use parquet::arrow::ArrowWriter;
-use parquet::basic::{Compression as Codec, GzipLevel, ZstdLevel};
-use parquet::file::properties::WriterProperties;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use tokio::task::spawn_blocking;
 
+use super::encoding_permit;
+use super::parquet_file::{ParquetFormat, codec};
 use super::prepared::write_line;
 use super::rows::{EncodeError, Table, chunks};
 
@@ -93,34 +92,6 @@ pub(super) fn line<'a>(
         .ok_or(RecordError::NotLine)
 }
 
-fn codec(compression: Compression) -> Codec {
-    match compression {
-        Compression::None => Codec::UNCOMPRESSED,
-        Compression::Gzip => Codec::GZIP(GzipLevel::default()),
-        Compression::Zstd => Codec::ZSTD(ZstdLevel::default()),
-    }
-}
-
-pub(super) fn table_codec(compression: Option<TableCompression>) -> Codec {
-    match compression {
-        Some(TableCompression::None) => Codec::UNCOMPRESSED,
-        Some(TableCompression::Snappy) => Codec::SNAPPY,
-        Some(TableCompression::Zstd) | None => codec(Compression::Zstd),
-    }
-}
-
-pub(super) fn parquet_properties(compression: Codec) -> WriterProperties {
-    let properties = WriterProperties::builder().set_compression(compression);
-    properties.set_created_by("anabranch".to_owned()).build()
-}
-
-/// Limits how many files the pipes of a process encode at the same time, because an encoder needs several times the memory of its
-/// records. Drop the permit before the upload, which may hang.
-pub(super) async fn encoding_permit() -> SemaphorePermit<'static> {
-    static PERMITS: Semaphore = Semaphore::const_new(2);
-    PERMITS.acquire().await.expect("it is never closed")
-}
-
 /// The content of a file. Another thread encodes a few records at a time, so no copy of all of them is made.
 pub(super) async fn encode(
     content: &Content,
@@ -128,6 +99,15 @@ pub(super) async fn encode(
     records: &[&UserRecord],
 ) -> Result<Vec<u8>, EncodeError> {
     let _permit = encoding_permit().await;
+    if let Content::Parquet(table) = content {
+        let format = ParquetFormat {
+            table: Arc::clone(table),
+            codec: codec(compression),
+            options: ArrowWriterOptions::new(),
+        };
+        return Ok(format.encode(records).await?.bytes);
+    }
+
     let mut encoder = Encoder::new(content, compression)?;
     for chunk in chunks(records, content.width()) {
         let chunk: Vec<UserRecord> = chunk.iter().copied().cloned().collect();
@@ -136,9 +116,9 @@ pub(super) async fn encode(
     spawn_blocking(move || encoder.finish()).await?
 }
 
-enum Encoder {
-    Bytes(Content, Compressor),
-    Parquet(Arc<Table>, Box<ArrowWriter<Vec<u8>>>),
+struct Encoder {
+    content: Content,
+    compressor: Compressor,
 }
 
 enum Compressor {
@@ -149,11 +129,6 @@ enum Compressor {
 
 impl Encoder {
     fn new(content: &Content, compression: Compression) -> Result<Self, EncodeError> {
-        if let Content::Parquet(table) = content {
-            let properties = Some(parquet_properties(codec(compression)));
-            let writer = ArrowWriter::try_new(Vec::new(), Arc::clone(&table.schema), properties)?;
-            return Ok(Self::Parquet(Arc::clone(table), Box::new(writer)));
-        }
         let compressor = match compression {
             Compression::None => Compressor::None(Vec::new()),
             Compression::Gzip => {
@@ -161,18 +136,16 @@ impl Encoder {
             }
             Compression::Zstd => Compressor::Zstd(zstd::Encoder::new(Vec::new(), 1)?),
         };
-        Ok(Self::Bytes(content.clone(), compressor))
+        Ok(Self {
+            content: content.clone(),
+            compressor,
+        })
     }
 
     fn add(&mut self, records: &[UserRecord]) -> Result<(), EncodeError> {
-        let (content, compressor) = match self {
-            Self::Parquet(table, writer) => return Ok(writer.write(&table.rows(records)?)?),
-            Self::Bytes(content, compressor) => (content, compressor),
-        };
-
         let mut bytes = Vec::new();
         for record in records {
-            match content {
+            match &self.content {
                 Content::Lines(added) => bytes.extend_from_slice(&line(added, record)?),
                 Content::Text => {
                     let data = record.data.as_ref();
@@ -187,7 +160,7 @@ impl Encoder {
             bytes.push(b'\n');
         }
 
-        let output: &mut dyn Write = match compressor {
+        let output: &mut dyn Write = match &mut self.compressor {
             Compressor::None(output) => output,
             Compressor::Gzip(output) => output,
             Compressor::Zstd(output) => output,
@@ -196,11 +169,10 @@ impl Encoder {
     }
 
     fn finish(self) -> Result<Vec<u8>, EncodeError> {
-        Ok(match self {
-            Self::Bytes(_, Compressor::None(output)) => output,
-            Self::Bytes(_, Compressor::Gzip(output)) => output.finish()?,
-            Self::Bytes(_, Compressor::Zstd(output)) => output.finish()?,
-            Self::Parquet(_, writer) => writer.into_inner()?,
+        Ok(match self.compressor {
+            Compressor::None(output) => output,
+            Compressor::Gzip(output) => output.finish()?,
+            Compressor::Zstd(output) => output.finish()?,
         })
     }
 }

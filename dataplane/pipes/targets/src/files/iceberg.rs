@@ -14,29 +14,24 @@ use anabranch_pipes_records::{
 use async_trait::async_trait;
 use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{Schema, TableMetadata};
-use iceberg::{Catalog as _, CatalogBuilder as _, Error, ErrorKind, TableIdent};
-use iceberg_catalog_rest::RestCatalog;
+use iceberg::{Error, ErrorKind, TableIdent};
 use parking_lot::RwLock;
 use parquet::basic::Compression as Codec;
 
 use super::earlier::EarlierFiles;
-use super::encoding::table_codec;
 use super::iceberg_commit::CommitOnce;
 use super::iceberg_creation::Creation;
 use super::iceberg_partitions::check_spec;
-use super::iceberg_storage::S3StorageFactory;
+use super::iceberg_storage::open_table;
+use super::parquet_file::table_codec;
 use super::prepared::prepare_values;
 use super::rows::{Table, rejections};
 use super::{CAPABILITIES, iceberg_files};
-use crate::connection::{
-    CatalogToken, Connector, cause, connection_failure, without_catalog_details,
-};
+use crate::connection::{CatalogTable, Connector, cause};
 
 #[derive(Debug)]
 pub struct IcebergTable {
-    catalog: RestCatalog,
-    token: CatalogToken,
-    table: TableIdent,
+    catalog: CatalogTable,
     name: String,
     pipe: String,
     mapping: Mapping,
@@ -57,21 +52,14 @@ impl IcebergTable {
     ) -> Result<Self, DeliveryError> {
         let name = &settings.table;
         let failed = |error| failure(name, &error);
-        let connection = connector.iceberg(settings)?;
         let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
-        let factory = S3StorageFactory::new(connection.stores, connection.vended, table.clone());
-        let catalog = connection
-            .builder
-            .with_storage_factory(Arc::new(factory))
-            .load("anabranch", connection.properties)
-            .await
-            .map_err(failed)?;
+        let catalog = CatalogTable::new(connector.iceberg(settings)?, table);
 
         let creation = settings.create.as_ref().map(Creation::new).transpose()?;
         let columns = if let Some(creation) = &creation {
             columns(&creation.schema, &pipe.mapping, Some(creation))?
         } else {
-            let loaded = catalog.load_table(&table).await.map_err(failed)?;
+            let loaded = load(&catalog).await.map_err(failed)?;
             check_spec(loaded.metadata())?;
             columns(loaded.metadata().current_schema(), &pipe.mapping, None)?
         };
@@ -81,8 +69,6 @@ impl IcebergTable {
             codec: table_codec(settings.compression),
             creation,
             catalog,
-            token: connection.token,
-            table,
             name: name.clone(),
             pipe: pipe.name.clone(),
             mapping: pipe.mapping.clone(),
@@ -120,9 +106,6 @@ impl IcebergTable {
 
     /// Classifies the result of a call to the catalog.
     fn of_catalog<T>(&self, result: iceberg::Result<T>) -> Result<T, DeliveryError> {
-        if result.is_err() {
-            self.token.renew_soon();
-        }
         result.map_err(|error| match &self.creation {
             Some(creation) if is_missing(&error) => creation.gone(&self.name, "has been deleted"),
             _ => failure(&self.name, &error),
@@ -135,7 +118,7 @@ impl IcebergTable {
         commit: &CommitOnce<'_>,
         batch: &Batch<'_>,
     ) -> Result<Option<iceberg::table::Table>, DeliveryError> {
-        let table = commit.load_table(&self.table).await;
+        let table = commit.load().await;
         if commit.is_done() {
             return Ok(None);
         }
@@ -165,7 +148,7 @@ impl IcebergTable {
 
         // Each attempt has other names, so that it replaces no file of a commit that is under way.
         let prefix = format!("{}{:08x}", commit.file_prefix(), fastrand::u32(..));
-        let files = iceberg_files::write(&table, &columns, prefix, self.codec, batch.records)
+        let files = iceberg_files::write(&table, &columns, &prefix, self.codec, batch.records)
             .await
             .map_err(|error| {
                 // The table may have changed since the records were checked.
@@ -191,11 +174,14 @@ impl Target for IcebergTable {
         let Some(creation) = &self.creation else {
             return Ok(());
         };
-        let table = match self.catalog.load_table(&self.table).await {
-            Err(error) if is_missing(&error) && !has_started => creation
-                .create(&self.catalog, &self.table)
-                .await
-                .map_err(|error| failure(&self.name, &error))?,
+        let table = match load(&self.catalog).await {
+            Err(error) if is_missing(&error) && !has_started => {
+                let request = creation.request(self.catalog.identifier().name());
+                let created = self.catalog.create(&request).await;
+                created
+                    .and_then(|created| open_table(&self.catalog, &created))
+                    .map_err(|error| failure(&self.name, &error))?
+            }
             loaded => self.of_catalog(loaded)?,
         };
         self.update(table.metadata()).map(drop)
@@ -210,7 +196,7 @@ impl Target for IcebergTable {
     }
 
     async fn refresh(&self) -> Result<(), DeliveryError> {
-        let table = self.of_catalog(self.catalog.load_table(&self.table).await)?;
+        let table = self.of_catalog(load(&self.catalog).await)?;
         self.update(table.metadata()).map(drop)
     }
 
@@ -226,7 +212,7 @@ impl Target for IcebergTable {
     }
 
     async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
-        match self.catalog.load_table(&self.table).await {
+        match load(&self.catalog).await {
             Err(error) if self.creation.is_some() && is_missing(&error) => Ok(None),
             loaded => self.of_catalog(loaded).map(|_| None),
         }
@@ -256,11 +242,12 @@ fn columns(
     Ok(Arc::new(table))
 }
 
+async fn load(catalog: &CatalogTable) -> iceberg::Result<iceberg::table::Table> {
+    open_table(catalog, &catalog.load().await?)
+}
+
 fn is_missing(error: &Error) -> bool {
-    matches!(
-        error.kind(),
-        ErrorKind::TableNotFound | ErrorKind::NamespaceNotFound
-    )
+    error.kind() == ErrorKind::TableNotFound
 }
 
 /// Classifies an error of a catalog or a store, which is never about a record. The library passes on our own errors as causes.
@@ -273,7 +260,6 @@ fn failure(table: &str, error: &Error) -> DeliveryError {
             "the table {table} does not exist: create it, with a column for each field"
         )),
         ErrorKind::FeatureUnsupported => DeliveryError::Configuration(error.message().to_owned()),
-        // The message has the status and the response of the catalog.
-        _ => connection_failure(error, without_catalog_details(&with_causes(error))),
+        _ => DeliveryError::Target(with_causes(error)),
     }
 }

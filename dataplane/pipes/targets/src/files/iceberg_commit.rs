@@ -5,18 +5,25 @@
 //! Source: <https://iceberg.apache.org/spec/#snapshots>
 
 use std::collections::HashMap;
+use std::fmt::Write as _;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use iceberg::spec::{DataFile, SnapshotRef, TableMetadata};
+use iceberg::spec::{DataFile, MAIN_BRANCH, SnapshotRef, SnapshotReference, TableMetadata};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
 use iceberg::{
-    Catalog, Error, ErrorKind, Namespace, NamespaceIdent, TableCommit, TableCreation, TableIdent,
+    Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
+    TableIdent, TableUpdate,
 };
-use iceberg_catalog_rest::RestCatalog;
 use jiff::Timestamp;
+use parking_lot::Mutex;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::iceberg_storage::open_table;
+use crate::connection::{CatalogTable, LoadedTable};
 
 /// The property of a snapshot with the pipe and the name of the files.
 const FILES: &str = "anabranch.files";
@@ -28,16 +35,20 @@ const PROPERTIES_MAX: usize = 10;
 /// How far the clocks of the table's writers may differ, in milliseconds.
 const CLOCK_MARGIN: i64 = 300_000;
 
+type Properties = HashMap<String, String>;
+
 /// The catalog for one commit. A commit reads the table again each time before it replaces it, and fails here if the table has
 /// these files already.
 #[derive(Debug)]
 pub(super) struct CommitOnce<'a> {
-    catalog: &'a RestCatalog,
+    catalog: &'a CatalogTable,
     pipe: &'a str,
     name: &'a str,
     is_done: AtomicBool,
     /// The table for which the files were written.
     written_for: OnceLock<TableVersion>,
+    /// The branch `main` of the table on which the commit is based.
+    main: Mutex<Option<SnapshotReference>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,13 +58,14 @@ struct TableVersion {
 }
 
 impl<'a> CommitOnce<'a> {
-    pub(super) fn new(catalog: &'a RestCatalog, pipe: &'a str, name: &'a str) -> Self {
+    pub(super) fn new(catalog: &'a CatalogTable, pipe: &'a str, name: &'a str) -> Self {
         Self {
             catalog,
             pipe,
             name,
             is_done: AtomicBool::new(false),
             written_for: OnceLock::new(),
+            main: Mutex::new(None),
         }
     }
 
@@ -62,7 +74,11 @@ impl<'a> CommitOnce<'a> {
         self.is_done.load(Ordering::Relaxed)
     }
 
-    pub(super) async fn append(&self, table: &Table, files: Vec<DataFile>) -> iceberg::Result<()> {
+    pub(super) async fn load(&self) -> Result<Table> {
+        self.open(&self.catalog.load().await?)
+    }
+
+    pub(super) async fn append(&self, table: &Table, files: Vec<DataFile>) -> Result<()> {
         let transaction = Transaction::new(table);
         let summary = HashMap::from([(FILES.to_owned(), self.files())]);
         let append = transaction
@@ -101,7 +117,7 @@ impl<'a> CommitOnce<'a> {
     }
 
     /// Whether the current snapshot lists one of the files. After a compaction, it does not.
-    pub(super) async fn has_data_file(&self, table: &Table) -> iceberg::Result<bool> {
+    pub(super) async fn has_data_file(&self, table: &Table) -> Result<bool> {
         let Some(snapshot) = table.metadata().current_snapshot() else {
             return Ok(false);
         };
@@ -164,12 +180,10 @@ impl<'a> CommitOnce<'a> {
         self.noted(metadata) == Some(COMMITTED)
             || summaries.any(|summary| summary.additional_properties.get(FILES) == Some(&files))
     }
-}
 
-#[async_trait]
-impl Catalog for CommitOnce<'_> {
-    async fn load_table(&self, table: &TableIdent) -> iceberg::Result<Table> {
-        let table = self.catalog.load_table(table).await?;
+    /// Opens a loaded table. Fails if it has the files, or if they were written for another one.
+    fn open(&self, loaded: &LoadedTable) -> Result<Table> {
+        let table = open_table(self.catalog, loaded)?;
         if self.contains_files(table.metadata()) {
             self.is_done.store(true, Ordering::Relaxed);
             return Err(Error::new(
@@ -188,75 +202,116 @@ impl Catalog for CommitOnce<'_> {
         }
         Ok(table)
     }
+}
 
-    async fn update_table(&self, commit: TableCommit) -> iceberg::Result<Table> {
-        self.catalog.update_table(commit).await
+/// A transaction of the library calls only the first two methods.
+#[async_trait]
+impl Catalog for CommitOnce<'_> {
+    async fn load_table(&self, _: &TableIdent) -> Result<Table> {
+        let mut loaded = self.catalog.load().await?;
+        *self.main.lock() = Option::deserialize(&loaded.metadata["refs"][MAIN_BRANCH])?;
+        escape_partition_names(&mut loaded.metadata);
+        self.open(&loaded)
     }
 
-    async fn list_namespaces(
-        &self,
-        parent: Option<&NamespaceIdent>,
-    ) -> iceberg::Result<Vec<NamespaceIdent>> {
-        self.catalog.list_namespaces(parent).await
+    async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
+        // The library replaces the branch with one that has no retention. The Go library had the same fault:
+        // https://github.com/apache/iceberg-go/issues/1600
+        let main = self.main.lock().clone();
+        let mut updates = commit.take_updates();
+        for update in &mut updates {
+            if let (TableUpdate::SetSnapshotRef { reference, .. }, Some(main)) = (update, &main) {
+                reference.retention = main.retention.clone();
+            }
+        }
+        let requirements = commit.take_requirements();
+        let committed = self.catalog.commit(&requirements, &updates).await?;
+        open_table(self.catalog, &committed)
     }
 
-    async fn create_namespace(
-        &self,
-        namespace: &NamespaceIdent,
-        properties: HashMap<String, String>,
-    ) -> iceberg::Result<Namespace> {
-        self.catalog.create_namespace(namespace, properties).await
+    async fn list_namespaces(&self, _: Option<&NamespaceIdent>) -> Result<Vec<NamespaceIdent>> {
+        not_for_commits()
     }
 
-    async fn get_namespace(&self, namespace: &NamespaceIdent) -> iceberg::Result<Namespace> {
-        self.catalog.get_namespace(namespace).await
+    async fn create_namespace(&self, _: &NamespaceIdent, _: Properties) -> Result<Namespace> {
+        not_for_commits()
     }
 
-    async fn namespace_exists(&self, namespace: &NamespaceIdent) -> iceberg::Result<bool> {
-        self.catalog.namespace_exists(namespace).await
+    async fn get_namespace(&self, _: &NamespaceIdent) -> Result<Namespace> {
+        not_for_commits()
     }
 
-    async fn update_namespace(
-        &self,
-        namespace: &NamespaceIdent,
-        properties: HashMap<String, String>,
-    ) -> iceberg::Result<()> {
-        self.catalog.update_namespace(namespace, properties).await
+    async fn namespace_exists(&self, _: &NamespaceIdent) -> Result<bool> {
+        not_for_commits()
     }
 
-    async fn drop_namespace(&self, namespace: &NamespaceIdent) -> iceberg::Result<()> {
-        self.catalog.drop_namespace(namespace).await
+    async fn update_namespace(&self, _: &NamespaceIdent, _: Properties) -> Result<()> {
+        not_for_commits()
     }
 
-    async fn list_tables(&self, namespace: &NamespaceIdent) -> iceberg::Result<Vec<TableIdent>> {
-        self.catalog.list_tables(namespace).await
+    async fn drop_namespace(&self, _: &NamespaceIdent) -> Result<()> {
+        not_for_commits()
     }
 
-    async fn create_table(
-        &self,
-        namespace: &NamespaceIdent,
-        creation: TableCreation,
-    ) -> iceberg::Result<Table> {
-        self.catalog.create_table(namespace, creation).await
+    async fn list_tables(&self, _: &NamespaceIdent) -> Result<Vec<TableIdent>> {
+        not_for_commits()
     }
 
-    async fn drop_table(&self, table: &TableIdent) -> iceberg::Result<()> {
-        self.catalog.drop_table(table).await
+    async fn create_table(&self, _: &NamespaceIdent, _: TableCreation) -> Result<Table> {
+        not_for_commits()
     }
 
-    async fn purge_table(&self, table: &TableIdent) -> iceberg::Result<()> {
-        self.catalog.purge_table(table).await
+    async fn drop_table(&self, _: &TableIdent) -> Result<()> {
+        not_for_commits()
     }
 
-    async fn table_exists(&self, table: &TableIdent) -> iceberg::Result<bool> {
-        self.catalog.table_exists(table).await
+    async fn purge_table(&self, _: &TableIdent) -> Result<()> {
+        not_for_commits()
     }
 
-    async fn rename_table(&self, from: &TableIdent, to: &TableIdent) -> iceberg::Result<()> {
-        self.catalog.rename_table(from, to).await
+    async fn table_exists(&self, _: &TableIdent) -> Result<bool> {
+        not_for_commits()
     }
 
-    async fn register_table(&self, table: &TableIdent, location: String) -> iceberg::Result<Table> {
-        self.catalog.register_table(table, location).await
+    async fn rename_table(&self, _: &TableIdent, _: &TableIdent) -> Result<()> {
+        not_for_commits()
     }
+
+    async fn register_table(&self, _: &TableIdent, _: String) -> Result<Table> {
+        not_for_commits()
+    }
+}
+
+fn not_for_commits<T>() -> Result<T> {
+    let message = "a commit only loads and updates its table";
+    Err(Error::new(ErrorKind::FeatureUnsupported, message))
+}
+
+/// Gives the partition fields names that Avro allows, because the library copies them into its manifests:
+/// <https://github.com/apache/iceberg-rust/issues/2535>. The catalog keeps the real names, and readers find a field by its ID.
+fn escape_partition_names(metadata: &mut Value) {
+    let specs = metadata.get_mut("partition-specs");
+    let specs = specs.and_then(Value::as_array_mut).into_iter().flatten();
+    let fields = specs.filter_map(|spec| spec.get_mut("fields")?.as_array_mut());
+    for field in fields.flatten() {
+        if let Some(Value::String(name)) = field.get_mut("name") {
+            *name = avro_name(name);
+        }
+    }
+}
+
+/// Escapes a name in the notation of the writers for Java and Python. Unlike those, it keeps only the letters of ASCII, as Avro demands.
+fn avro_name(name: &str) -> String {
+    let mut escaped = String::new();
+    if name.starts_with(|letter: char| letter.is_ascii_digit()) {
+        escaped.push('_');
+    }
+    for letter in name.chars() {
+        if letter.is_ascii_alphanumeric() || letter == '_' {
+            escaped.push(letter);
+        } else {
+            write!(escaped, "_x{:X}", u32::from(letter)).expect("a string takes everything");
+        }
+    }
+    escaped
 }

@@ -10,9 +10,7 @@ use iceberg::spec::{
     ListType, MapType, NestedField, NestedFieldRef, PartitionSpec, PrimitiveType, Schema,
     StructType, TableMetadata, Transform, Type,
 };
-use iceberg::table::Table;
-use iceberg::{Catalog as _, ErrorKind, TableCreation, TableIdent};
-use iceberg_catalog_rest::RestCatalog;
+use serde_json::{Value, json};
 
 use super::json_schema::JsonSchema;
 
@@ -63,44 +61,23 @@ impl Creation {
         ))
     }
 
-    /// Returns the table of this name, also if another call has created it first.
-    pub(super) async fn create(
-        &self,
-        catalog: &RestCatalog,
-        table: &TableIdent,
-    ) -> iceberg::Result<Table> {
-        let namespace = table.namespace();
-        let mut created = catalog.create_table(namespace, self.request(table)).await;
-        if matches!(&created, Err(error) if error.kind() == ErrorKind::NamespaceNotFound) {
-            match catalog.create_namespace(namespace, HashMap::new()).await {
-                Err(error) if error.kind() != ErrorKind::NamespaceAlreadyExists => {
-                    return Err(error);
-                }
-                _ => created = catalog.create_table(namespace, self.request(table)).await,
-            }
-        }
-        match created {
-            Err(error) if error.kind() == ErrorKind::TableAlreadyExists => {
-                catalog.load_table(table).await
-            }
-            created => created,
-        }
-    }
-
-    fn request(&self, table: &TableIdent) -> TableCreation {
-        TableCreation::builder()
-            .name(table.name().to_owned())
-            .schema(self.schema.clone())
-            .partition_spec(self.partitions.clone().into_unbound())
-            .properties(self.owner.clone().map(|owner| (OWNER.to_owned(), owner)))
-            .build()
+    /// The request that creates the table `name`.
+    pub(super) fn request(&self, name: &str) -> Value {
+        let properties: HashMap<_, _> = self.owner.iter().map(|owner| (OWNER, owner)).collect();
+        json!({
+            "name": name,
+            "schema": self.schema,
+            "partition-spec": self.partitions.clone().into_unbound(),
+            "stage-create": false,
+            "properties": properties,
+        })
     }
 }
 
 fn by_hour(schema: &Schema, column: Option<&str>) -> iceberg::Result<PartitionSpec> {
     let mut spec = PartitionSpec::builder(Arc::new(schema.clone()));
     if let Some(column) = column {
-        // Manifests are Avro files, whose names have no periods.
+        // Readers take a period for a nested field.
         let mut name = format!("{}_hour", column.replace('.', "_"));
         while schema.field_by_name(&name).is_some() {
             name.push('_');

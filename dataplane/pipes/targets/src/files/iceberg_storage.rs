@@ -10,85 +10,66 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use iceberg::io::{
-    FileMetadata, FileRead, FileWrite, InputFile, OutputFile, S3_ACCESS_KEY_ID, Storage,
-    StorageConfig, StorageFactory,
+    FileIOBuilder, FileMetadata, FileRead, FileWrite, InputFile, OutputFile, S3_ACCESS_KEY_ID,
+    Storage, StorageConfig, StorageFactory,
 };
-use iceberg::{Error, ErrorKind, Result, TableIdent};
-use iceberg_catalog_rest::StorageCredential;
+use iceberg::spec::TableMetadata;
+use iceberg::table::Table;
+use iceberg::{Error, ErrorKind, Result, Runtime};
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutPayload};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::OnceCell;
 
-use crate::connection::{S3Stores, VendedKeys, s3_failure};
+use crate::connection::{CatalogTable, FileAccess, LoadedTable, VendedKeys, s3_failure};
 
-/// Opens the store with the properties of the catalog.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct S3StorageFactory {
-    #[serde(skip)]
-    stores: S3Stores,
-    /// Is optional only for `#[serde(skip)]`.
-    #[serde(skip)]
-    catalog: Option<VendedKeys>,
-    table: TableIdent,
-}
-
-impl S3StorageFactory {
-    pub(super) fn new(stores: S3Stores, catalog: VendedKeys, table: TableIdent) -> Self {
-        Self {
-            stores,
-            catalog: Some(catalog),
-            table,
-        }
+/// The table of the library for a response of the catalog, with access to its files.
+pub(super) fn open_table(catalog: &CatalogTable, loaded: &LoadedTable) -> Result<Table> {
+    let storage = S3Storage {
+        access: Arc::new(catalog.file_access(loaded)),
+        buckets: Arc::default(),
+    };
+    let mut table = Table::builder()
+        .identifier(catalog.identifier().clone())
+        .metadata(TableMetadata::deserialize(&loaded.metadata)?)
+        .file_io(FileIOBuilder::new(Arc::new(storage)).build())
+        .runtime(Runtime::try_current()?);
+    if let Some(location) = &loaded.metadata_location {
+        table = table.metadata_location(location);
     }
+    table.build()
 }
 
-#[typetag::serde]
-impl StorageFactory for S3StorageFactory {
-    fn build(&self, config: &StorageConfig) -> Result<Arc<dyn Storage>> {
-        Ok(Arc::new(S3Storage {
-            properties: config.props().clone(),
-            factory: self.clone(),
-            vended: Arc::default(),
-            buckets: Arc::default(),
-        }))
-    }
-}
-
+/// Each load of the table makes a new storage, so its keys are no older than a batch. The library requires the traits of `serde`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct S3Storage {
-    properties: HashMap<String, String>,
-    factory: S3StorageFactory,
-    /// Each load of the table makes a new storage, so these keys are no older than a batch.
     #[serde(skip)]
-    vended: Arc<OnceCell<Vec<StorageCredential>>>,
+    access: Arc<FileAccess>,
     /// By the name of the bucket and the prefix of its vended keys.
     #[serde(skip)]
     buckets: Arc<Mutex<HashMap<String, Arc<AmazonS3>>>>,
 }
 
+#[typetag::serde]
+impl StorageFactory for S3Storage {
+    fn build(&self, _: &StorageConfig) -> Result<Arc<dyn Storage>> {
+        Ok(Arc::new(self.clone()))
+    }
+}
+
 impl S3Storage {
-    /// The catalog's keys with the longest prefix of `address`. Keys in the properties save the request.
-    async fn vended_for(&self, address: &str) -> Result<Option<&StorageCredential>> {
-        let needs_keys = !self.properties.contains_key(S3_ACCESS_KEY_ID);
-        let Some(catalog) = self.factory.catalog.as_ref().filter(|_| needs_keys) else {
-            return Ok(None);
-        };
-        let vended = self
-            .vended
-            .get_or_try_init(|| catalog.of(&self.factory.table))
-            .await
-            .map_err(unusable)?;
-        Ok(vended
-            .iter()
-            .filter(|keys| address.starts_with(&keys.prefix))
-            .max_by_key(|keys| keys.prefix.len()))
+    /// The catalog's keys with the longest prefix of `address`, unless the properties have keys.
+    fn vended_for(&self, address: &str) -> Option<&VendedKeys> {
+        let needs_keys = !self.access.properties.contains_key(S3_ACCESS_KEY_ID);
+        let vended = self.access.vended.iter();
+        vended
+            .filter(|keys| needs_keys && address.starts_with(&keys.prefix))
+            .max_by_key(|keys| keys.prefix.len())
     }
 
     /// Finds the object with an address such as `s3://bucket/path`.
-    async fn locate(&self, address: &str) -> Result<Object> {
+    fn locate(&self, address: &str) -> Result<Object> {
         let schemes = ["s3://", "s3a://", "s3n://"];
         let path = schemes
             .iter()
@@ -98,7 +79,7 @@ impl S3Storage {
                 format!("{address} is not in S3, which is the only store that pipes write to");
             Error::new(ErrorKind::FeatureUnsupported, message)
         })?;
-        let vended = self.vended_for(address).await?;
+        let vended = self.vended_for(address);
         let name = format!(
             "{bucket} {}",
             vended.map_or("", |keys| keys.prefix.as_str())
@@ -106,13 +87,16 @@ impl S3Storage {
         let mut buckets = self.buckets.lock();
         if !buckets.contains_key(&name) {
             let mut properties = vended.map(|keys| keys.config.clone()).unwrap_or_default();
-            properties.extend(self.properties.clone());
-            let store = self.factory.stores.open(bucket, &properties);
+            properties.extend(self.access.properties.clone());
+            let store = self.access.stores.open(bucket, &properties);
             buckets.insert(name.clone(), Arc::new(store.map_err(unusable)?));
         }
         let store = Arc::clone(&buckets[&name]);
-        // The address is the key as it is. `Path::from` would escape it again.
-        let path = Path::parse(path).unwrap_or_else(|_| Path::from(path));
+        // The address is the key as it is. `Path::from` would write another key than the one that the manifest names.
+        let path = Path::parse(path).map_err(|error| {
+            let message = format!("pipes cannot use the location of the table: {error}");
+            Error::new(ErrorKind::FeatureUnsupported, message)
+        })?;
         Ok(Object { store, path })
     }
 }
@@ -131,7 +115,7 @@ fn unusable(error: DeliveryError) -> Error {
 #[typetag::serde]
 impl Storage for S3Storage {
     async fn exists(&self, path: &str) -> Result<bool> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         match store.head(&path).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::NotFound { .. }) => Ok(false),
@@ -140,29 +124,29 @@ impl Storage for S3Storage {
     }
 
     async fn metadata(&self, path: &str) -> Result<FileMetadata> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         let found = store.head(&path).await.map_err(failed)?;
         Ok(FileMetadata { size: found.size })
     }
 
     async fn read(&self, path: &str) -> Result<Bytes> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         let found = store.get(&path).await.map_err(failed)?;
         found.bytes().await.map_err(failed)
     }
 
     async fn reader(&self, path: &str) -> Result<Box<dyn FileRead>> {
-        Ok(Box::new(self.locate(path).await?))
+        Ok(Box::new(self.locate(path)?))
     }
 
     async fn write(&self, path: &str, content: Bytes) -> Result<()> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         let written = store.put(&path, PutPayload::from(content)).await;
         written.map(drop).map_err(failed)
     }
 
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         Ok(Box::new(Writer {
             store,
             path,
@@ -171,12 +155,12 @@ impl Storage for S3Storage {
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         store.delete(&path).await.map_err(failed)
     }
 
     async fn delete_prefix(&self, path: &str) -> Result<()> {
-        let Object { store, path } = self.locate(path).await?;
+        let Object { store, path } = self.locate(path)?;
         let mut files = store.list(Some(&path));
         while let Some(file) = files.next().await {
             let file = file.map_err(failed)?;

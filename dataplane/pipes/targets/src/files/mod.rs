@@ -13,12 +13,14 @@ mod iceberg;
 mod iceberg_commit;
 mod iceberg_creation;
 mod iceberg_files;
+mod iceberg_metrics;
 mod iceberg_partitions;
 mod iceberg_storage;
 mod inference;
 mod json_schema;
 mod naming;
 mod parquet_columns;
+mod parquet_file;
 mod partition;
 mod prepared;
 mod redshift;
@@ -28,6 +30,7 @@ mod s3;
 use std::time::Duration;
 
 use anabranch_pipes_records::{Capabilities, Confirmation};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub use self::iceberg::IcebergTable;
 pub use self::redshift::RedshiftTable;
@@ -43,4 +46,11 @@ const CAPABILITIES: Capabilities = Capabilities {
 /// How many files are encoded and sent at the same time. A Parquet writer takes about 70 kB for each of `width` columns.
 fn concurrency(width: usize) -> usize {
     (400 / width.max(1)).clamp(1, 4)
+}
+
+/// Limits how many files the pipes of a process encode at the same time, because an encoder needs several times the memory of its
+/// records. Drop the permit before the upload, which may hang.
+async fn encoding_permit() -> SemaphorePermit<'static> {
+    static PERMITS: Semaphore = Semaphore::const_new(2);
+    PERMITS.acquire().await.expect("it is never closed")
 }

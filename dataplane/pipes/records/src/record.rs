@@ -7,6 +7,7 @@ mod parsed;
 
 use std::any::Any;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
@@ -45,6 +46,8 @@ pub struct UserRecord {
     /// The explicit hash key that a mirror gives to the copy.
     pub hash_key: Option<Text>,
     pub data: Blob,
+    /// The values for `partitionBy` that a transformation has returned, by their names.
+    pub folder_values: Option<Arc<BTreeMap<String, String>>>,
     /// Whether decoding has changed the data. An unversioned plan of files takes no folder from such data.
     pub is_decoded: bool,
     /// Whether the data is the result of a transformation, read back from a dead letter.
@@ -91,6 +94,7 @@ impl UserRecord {
             partition_key: record.partition_key,
             hash_key: None,
             data: record.data,
+            folder_values: None,
             is_decoded: false,
             is_transformed: false,
             is_encrypted: record.encryption_type.as_deref() == Some("KMS"),

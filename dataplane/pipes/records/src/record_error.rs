@@ -65,6 +65,10 @@ pub enum RecordError {
     TooManyColumns(usize),
     #[error("the value of {field} is too long for the name of a folder")]
     LongPartition { field: String },
+    #[error(
+        "the field {field} differs from the folder {field}=, whose value readers would show in its place: choose other folders"
+    )]
+    HiddenByFolder { field: String },
     #[error("the value for the column {column} has a NUL character, which PostgreSQL cannot store")]
     Nul { column: String },
     #[error("the key {path} needs a string, a number or a boolean")]

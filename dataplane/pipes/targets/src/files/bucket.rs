@@ -18,7 +18,7 @@ use crate::connection::{Connector, PROBE, is_not_implemented, s3_failure};
 const KEY_BYTES_MAX: usize = 1_024;
 /// What the engine's name adds to a key, with room to spare.
 const NAME_BYTES_MAX: usize = 64;
-/// `/year=2026/month=01/day=31/hour=12/`.
+/// `/year=2026/month=01/day=31/hour=12/`. The default folders are longer, but no folders of fields come with them.
 const TIME_BYTES_MAX: usize = 36;
 /// The age up to which a record is recent, in milliseconds. Records expire after a day or more, so the neighbours of a recent record
 /// have not expired.

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use anabranch_crds::pipe::{Mapping, S3Target};
 use anabranch_fuzz::fuzz;
 use anabranch_pipes_records::UserRecord;
@@ -5,16 +7,24 @@ use anabranch_pipes_records::mapping::{AddedFields, DataType, UnmappedFields};
 use serde_json::json;
 
 use super::encoding::line;
-use super::inference::{Inference, InferredColumns, Widened};
+use super::inference::{Inference, InferredColumns};
 use super::partition::Partitioner;
 use super::prepared::{is_prepared, prepare_values};
 use super::rows::Table;
 
-fn folder(mut settings: serde_json::Value, data: &str) -> Result<String, String> {
+fn partitioner(mut settings: serde_json::Value, guards_fields: bool) -> Partitioner {
     settings["bucket"] = json!("files");
     let settings: S3Target = serde_json::from_value(settings).expect("valid");
-    let partitioner = Partitioner::new(&settings, &Mapping::new(), 900);
-    Ok(partitioner.folder(&partitioner.partition(&UserRecord::of(data))?))
+    Partitioner::new(&settings, &Mapping::new(), 900, guards_fields)
+}
+
+fn folder_of(partitioner: &Partitioner, record: &UserRecord) -> Result<String, String> {
+    partitioner.check(record, |_| true)?;
+    Ok(partitioner.folder(&partitioner.partition(record)?))
+}
+
+fn folder(settings: serde_json::Value, data: &str) -> Result<String, String> {
+    folder_of(&partitioner(settings, true), &UserRecord::of(data))
 }
 
 fn admit(inference: &mut Inference, data: impl AsRef<[u8]>) -> Result<(), String> {
@@ -44,7 +54,10 @@ fn a_line_has_all_bytes_of_its_record() {
 fn folders_follow_the_fields_and_the_time() {
     let data = r#"{"user": {"Country": "de"}, "path": "a/b=ü", "size": 3, "at": 1518033528123}"#;
     for (settings, expected) in [
-        (json!({}), "year=2026/month=01/day=02/hour=00/"),
+        (
+            json!({}),
+            "arrival_year=2026/arrival_month=01/arrival_day=02/arrival_hour=00/",
+        ),
         (
             json!({ "partitionBy": ["user.country", "size"] }),
             "user.country=de/size=3/",
@@ -73,6 +86,43 @@ fn folders_follow_the_fields_and_the_time() {
     let long = json!({ "a": "/".repeat(90) }).to_string();
     assert!(folder(json!({ "partitionBy": ["a"] }), &long).is_err());
     assert!(folder(json!({ "partitionByTime": { "field": "path" } }), data).is_err());
+}
+
+#[test]
+fn no_folder_hides_a_field_unless_the_pipe_keeps_its_layout() {
+    let by_month = || json!({ "partitionByTime": { "period": "Month" } });
+    for (settings, data, is_hidden) in [
+        (json!({}), r#"{"year": 1927}"#, false),
+        (json!({}), r#"{"arrival_day": 7}"#, true),
+        (by_month(), r#"{"Year": 1927}"#, true),
+        (by_month(), r#"{"month": "January"}"#, true),
+        (by_month(), r#"{"year": 2026, "month": "01"}"#, false),
+        (by_month(), r#"{"year": null, "day": 7}"#, false),
+    ] {
+        assert_eq!(folder(settings, data).is_err(), is_hidden, "{data}");
+    }
+    let film = UserRecord::of(r#"{"year": 1927}"#);
+    let kept = folder_of(&partitioner(json!({}), false), &film);
+    assert_eq!(kept.as_deref(), Ok("year=2026/month=01/day=02/hour=00/"));
+}
+
+#[test]
+fn a_transformation_can_choose_the_folder() {
+    let returned = BTreeMap::from([("airport".to_owned(), "EWR".to_owned())]);
+    for (data, guards_fields, expected) in [
+        ("no JSON", true, Some("airport=EWR/")),
+        ("{}", false, Some("airport=EWR/")),
+        (r#"{"airport": "EWR"}"#, true, Some("airport=EWR/")),
+        (r#"{"airport": "JFK"}"#, true, None),
+        (r#"{"airport": "JFK"}"#, false, Some("airport=JFK/")),
+    ] {
+        let record = UserRecord {
+            folder_values: Some(returned.clone().into()),
+            ..UserRecord::of(data)
+        };
+        let partitioner = partitioner(json!({ "partitionBy": ["airport"] }), guards_fields);
+        assert_eq!(folder_of(&partitioner, &record).ok().as_deref(), expected);
+    }
 }
 
 /// Later releases read this entry of the pipe's state.
@@ -108,52 +158,29 @@ fn a_type_stays_while_it_holds_the_values() {
 }
 
 #[test]
-fn a_type_widens_to_one_that_holds_the_values_exactly() {
-    for (first, later, expected) in [
-        ("10", &["10.49"][..], ("v", "bigint", "double")),
-        (
-            "10",
-            &["18446744073709551615"],
-            ("v", "bigint", "decimal(38,0)"),
-        ),
-        (
-            "10",
-            &["9007199254740993", "0.5"],
-            ("v", "bigint", "string"),
-        ),
-        ("0.5", &["9007199254740993"], ("v", "double", "string")),
-        ("10", &[r#""007""#], ("v", "bigint", "string")),
-        ("true", &[r#""true""#, "1"], ("v", "boolean", "string")),
-        (r#"{"a":1}"#, &["[]"], ("v", "struct", "string")),
-        (
-            r#"[{"a":1}]"#,
-            &[r#"[{"a":1.5}]"#],
-            ("v[].a", "bigint", "double"),
-        ),
+fn a_fixed_type_rejects_what_it_cannot_hold_exactly() {
+    for (first, later) in [
+        ("10", "10.49"),
+        ("10", "18446744073709551615"),
+        ("10", r#""007""#),
+        ("0.5", "9007199254740993"),
+        ("true", "1"),
+        (r#"{"a":1}"#, "[]"),
+        (r#"[{"a":1}]"#, r#"[{"a":1.5}]"#),
     ] {
         let record = |value: &str| format!("{{\"v\":{value}}}");
         let mut own = Inference::default();
         admit(&mut own, record(first)).expect("admitted");
-        let before = own.fix(true);
-        // The same worker, the next one, and one that has started before the first file.
-        for mut inference in [own, Inference::new(&before), Inference::default()] {
-            for value in later {
-                admit(&mut inference, record(value)).expect("admitted");
-            }
-            inference.merge(&before);
-            let after = inference.fix(true);
-            let widened = after.widened_since(&before);
-            assert_eq!(
-                widened,
-                [Widened {
-                    column: expected.0.to_owned(),
-                    from: expected.1,
-                    to: expected.2
-                }]
-            );
-            let mut other = Inference::new(&before);
-            other.merge(&after);
-            assert_eq!(other.fix(true), after);
+        let stored = own.fix(true);
+        // This worker has admitted the value before the other one has stored its type.
+        let mut overtaken = Inference::default();
+        admit(&mut overtaken, record(later)).expect("admitted");
+        overtaken.merge(&stored);
+
+        for mut inference in [own, Inference::new(&stored), overtaken] {
+            let reason = admit(&mut inference, record(later)).expect_err(later);
+            assert!(reason.contains("as in the earlier files"), "{reason}");
+            assert_eq!(inference.fix(true), stored);
         }
     }
 }

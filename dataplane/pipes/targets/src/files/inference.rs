@@ -1,9 +1,10 @@
 //! Infers the types of columns from records. Pure.
 //!
-//! A type widens to hold every value so far, and never narrows. Once a file has it, it is fixed: it changes only for a value
-//! that it cannot hold exactly.
+//! A type widens to hold every value so far, until a file has it. From then on it is fixed, because readers take the type of a column
+//! from one file, and would round the values of the others.
 //!
-//! **Invariant:** a record that was admitted fits the columns from then on. One that is rejected changes nothing.
+//! **Invariant:** a record that was admitted fits the columns from then on, unless another worker fixes other types first.
+//! One that is rejected changes nothing.
 
 use std::borrow::Cow;
 
@@ -83,7 +84,7 @@ impl Inference {
         self.0.is_empty()
     }
 
-    /// Widens the types for the fields of a record.
+    /// Widens the types for the fields of a record. Rejects a value that a fixed type cannot hold exactly.
     pub(super) fn admit(&mut self, fields: &[(Cow<'_, str>, Node<'_>)]) -> Result<(), RecordError> {
         if covers_fields(&self.0, fields.iter().map(|(name, node)| (name, *node))) {
             return Ok(());
@@ -97,7 +98,7 @@ impl Inference {
         Ok(())
     }
 
-    /// Widens the types to those of files that another worker has written. Its columns come first.
+    /// Takes the types of the files that another worker has written. Its columns come first.
     pub(super) fn merge(&mut self, stored: &InferredColumns) {
         self.0 = merge_fields(std::mem::take(&mut self.0), &stored.columns);
     }
@@ -115,53 +116,10 @@ impl Inference {
     }
 }
 
-impl InferredColumns {
-    /// The columns that have another type than in `before`.
-    pub(super) fn widened_since(&self, before: &Self) -> Vec<Widened> {
-        widened_fields(&before.columns, &self.columns, "")
-    }
-}
-
-/// A column whose type has changed.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Widened {
-    /// The path of the column.
-    pub(super) column: String,
-    pub(super) from: &'static str,
-    pub(super) to: &'static str,
-}
-
 impl Type {
-    fn name(&self) -> &'static str {
-        match self {
-            Self::Boolean => "boolean",
-            Self::Bigint => "bigint",
-            Self::Decimal => "decimal(38,0)",
-            Self::Double => "double",
-            Self::String => "string",
-            Self::List(_) => "list",
-            Self::Struct(_) => "struct",
-        }
-    }
-
-    fn widened_since(&self, before: &Self, path: String) -> Vec<Widened> {
-        match (before, self) {
-            (Self::List(before), Self::List(after)) => after.widened_since(before, path + "[]"),
-            (Self::Struct(before), Self::Struct(after)) => {
-                widened_fields(before, after, &(path + "."))
-            }
-            _ if before == self => Vec::new(),
-            _ => vec![Widened {
-                column: path,
-                from: before.name(),
-                to: self.name(),
-            }],
-        }
-    }
-
-    /// Which of [`NUMBERS`] a column of this type can have in later files. A double holds few values of a decimal column.
-    fn successors(&self) -> Candidates {
-        NUMBERS.map(|kind| kind == *self || *self == Self::Bigint)
+    /// This type as the only one of [`NUMBERS`].
+    fn only(&self) -> Candidates {
+        NUMBERS.map(|kind| kind == *self)
     }
 
     pub(super) fn column(&self, name: &str) -> Column {
@@ -212,7 +170,7 @@ impl Slot {
     fn fixed(kind: &Type) -> Self {
         let shape = match kind {
             Type::Boolean => Shape::Boolean,
-            Type::Bigint | Type::Decimal | Type::Double => Shape::Number(kind.successors()),
+            Type::Bigint | Type::Decimal | Type::Double => Shape::Number(kind.only()),
             Type::String => Shape::String,
             Type::List(element) => Shape::List(Self::fixed(element).into()),
             Type::Struct(fields) => Shape::Struct(fixed_fields(fields)),
@@ -251,21 +209,12 @@ impl Slot {
         std::array::from_fn(|at| candidates[at] && holds(&NUMBERS[at]))
     }
 
-    /// The narrowest type for the values of both.
+    /// The stored type, with the further fields of this one.
     fn merge(self, stored: &Type) -> Self {
         let shape = match (self.shape, stored) {
-            (Shape::Unknown, _) | (Shape::Boolean, Type::Boolean) => return Self::fixed(stored),
-            (Shape::Number(own), Type::Bigint | Type::Decimal | Type::Double) => {
-                let both: Candidates = std::array::from_fn(|at| own[at] && stored.successors()[at]);
-                if both.contains(&true) {
-                    Shape::Number(both)
-                } else {
-                    Shape::String
-                }
-            }
             (Shape::List(own), Type::List(stored)) => Shape::List(own.merge(stored).into()),
             (Shape::Struct(own), Type::Struct(stored)) => Shape::Struct(merge_fields(own, stored)),
-            _ => Shape::String,
+            _ => return Self::fixed(stored),
         };
         Self {
             shape,
@@ -318,9 +267,18 @@ impl Slot {
             _ => {}
         }
 
-        if !self.covers(node) {
-            self.shape = Shape::String;
+        if self.covers(node) {
+            return Ok(());
         }
+        if self.is_fixed
+            && let Some(kind) = self.fix()
+        {
+            let expected = kind.column(name).kind;
+            let advice =
+                format!("{expected}, as in the earlier files (set columns for another type)");
+            return Err(RecordError::misfit(name, node.raw(), &advice));
+        }
+        self.shape = Shape::String;
         Ok(())
     }
 
@@ -332,7 +290,7 @@ impl Slot {
             Shape::Number(candidates) => {
                 let first =
                     NUMBERS[candidates.iter().position(|is_possible| *is_possible)?].clone();
-                *candidates = std::array::from_fn(|at| candidates[at] && first.successors()[at]);
+                *candidates = first.only();
                 first
             }
             Shape::String => Type::String,
@@ -385,18 +343,6 @@ fn merge_fields(mut own: Fields, stored: &[(String, Type)]) -> Fields {
     }
     merged.append(&mut own);
     merged
-}
-
-fn widened_fields(
-    before: &[(String, Type)],
-    after: &[(String, Type)],
-    prefix: &str,
-) -> Vec<Widened> {
-    let fields = before.iter().filter_map(|(name, before)| {
-        let (_, after) = after.iter().find(|(known, _)| known == name)?;
-        Some(after.widened_since(before, format!("{prefix}{name}")))
-    });
-    fields.flatten().collect()
 }
 
 /// The content of a string such as `"42"`. `"007"` and `" 1"` are no numbers of JSON, and would lose characters.

@@ -10,7 +10,7 @@ use anabranch_crds::pipe::{
     Compression, Decoding, FileFormat, KeyTemplate, Mapping, S3Target, TimePartition,
 };
 use anabranch_pipes_records::{Batch, DeliveryError, Origin, RecordError, UserRecord};
-use anabranch_wire::versioned_json::decode;
+use anabranch_wire::versioned_json::{Unreadable, decode};
 use jiff::civil::DateTime;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,10 @@ use super::bucket::Bucket;
 use super::earlier::EarlierFiles;
 use super::encoding::template_extension;
 use super::partition::Partitioner;
+
+/// The version of a layout with the folders `arrival_year=` and so on. A worker that does not know them must not continue the batch,
+/// because it would miss the existing files.
+const WITH_ARRIVAL_FOLDERS: u64 = 2;
 
 /// One file of a batch.
 pub(super) struct File<'a> {
@@ -44,6 +48,8 @@ struct Layout {
     mapping: Mapping,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key_template: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    guards_fields: bool,
 }
 
 /// Gives the files of a pipe their paths, by one layout.
@@ -56,6 +62,22 @@ pub(super) struct Naming {
 }
 
 impl Layout {
+    fn encode(&self) -> Value {
+        let mut stored = json!(self);
+        if self.guards_fields && self.partition_by.is_empty() && self.partition_by_time.is_none() {
+            stored["version"] = WITH_ARRIVAL_FOLDERS.into();
+        }
+        stored
+    }
+
+    fn decode(stored: &Value) -> Result<Self, Unreadable> {
+        let mut stored = stored.clone();
+        if stored["version"] == WITH_ARRIVAL_FOLDERS {
+            stored["version"] = 1.into();
+        }
+        decode("the plan of the files", &stored)
+    }
+
     fn reads_data(&self) -> bool {
         let time = self.partition_by_time.as_ref();
         !self.partition_by.is_empty() || time.is_some_and(|time| time.field.is_some())
@@ -84,6 +106,7 @@ impl Naming {
         settings: &S3Target,
         compression: Compression,
         bucket: &Bucket,
+        guards_fields: bool,
     ) -> Self {
         let time = settings.partition_by_time.as_ref();
         let mut mapping = pipe.mapping.clone();
@@ -102,6 +125,8 @@ impl Naming {
             partition_by_time: time.cloned(),
             mapping,
             key_template: settings.key_template.clone(),
+            // A template replaces the folders.
+            guards_fields: guards_fields && settings.key_template.is_none(),
         };
         Self::with(layout, settings.clone(), bucket)
     }
@@ -113,7 +138,12 @@ impl Naming {
             .clone_from(&layout.partition_by_time);
         let bucket = bucket.renamed(&layout.prefix, layout.format, layout.compression);
         Self {
-            partitioner: Partitioner::new(&settings, &layout.mapping, bucket.folder_bytes_max()),
+            partitioner: Partitioner::new(
+                &settings,
+                &layout.mapping,
+                bucket.folder_bytes_max(),
+                layout.guards_fields,
+            ),
             bucket,
             layout,
             settings,
@@ -121,7 +151,7 @@ impl Naming {
     }
 
     pub(super) fn stored(&self) -> Value {
-        json!(self.layout)
+        self.layout.encode()
     }
 
     /// The files that are still to be written, or that an earlier worker has written with the same settings.
@@ -193,7 +223,7 @@ impl Naming {
         let mut layouts = batch
             .layouts
             .iter()
-            .map(|layout| decode::<Layout>("the plan of the files", layout))
+            .map(Layout::decode)
             .collect::<Result<Vec<_>, _>>()
             .map_err(|error| DeliveryError::Configuration(error.to_string()))?;
         layouts.pop_if(|last| *last == self.layout);
@@ -303,8 +333,10 @@ mod tests {
     #[test]
     fn a_layout_has_golden_bytes() {
         let golden = r#"{"compression":"Gzip","decode":null,"format":"JsonLines","mapping":{},"partitionBy":["kind"],"partitionByTime":{"field":"at","period":"Day"},"prefix":"p/","transforms":false}"#;
-        let stored: Value = serde_json::from_str(golden).expect("JSON");
-        let layout: Layout = decode("entry", &stored).expect("version 1");
-        assert_eq!(json!(layout), stored);
+        let arrival = r#"{"compression":"Gzip","decode":null,"format":"JsonLines","guardsFields":true,"mapping":{},"partitionBy":[],"partitionByTime":null,"prefix":"","transforms":false,"version":2}"#;
+        for golden in [golden, arrival] {
+            let stored: Value = serde_json::from_str(golden).expect("JSON");
+            assert_eq!(Layout::decode(&stored).expect("readable").encode(), stored);
+        }
     }
 }

@@ -10,11 +10,10 @@ use anabranch_pipes_records::mapping::{Column, Columns, DataType, FieldPath, Unm
 use anabranch_pipes_records::{DeliveryError, RecordError, UserRecord};
 use parking_lot::Mutex;
 use serde_json::json;
-use tracing::warn;
 
-use super::inference::{Inference, InferredColumns, Widened};
+use super::inference::{Inference, InferredColumns};
 use super::prepared::prepare_values;
-use super::rows::Table;
+use super::rows::{Table, reject};
 use crate::state::ShardStates;
 
 #[derive(Debug)]
@@ -26,17 +25,22 @@ pub(super) struct ParquetColumns {
 /// What it takes to infer the columns that the manifest does not declare.
 #[derive(Debug)]
 struct Inferred {
-    pipe: String,
     inference: Mutex<Inference>,
     /// Held while the stored columns are read and replaced. A replay writes files beside the pipe.
-    storing: tokio::sync::Mutex<()>,
-    /// The last change of a type, for the status.
-    widened: Mutex<Option<String>>,
+    stored: tokio::sync::Mutex<Stored>,
     states: Arc<dyn ShardStates>,
     declared: Columns,
     /// The inferred columns that `mapping` gives a path.
     paths: Vec<MappedColumn>,
     mapping: Mapping,
+}
+
+/// What this worker knows of the columns in the state of the pipe.
+#[derive(Debug)]
+struct Stored {
+    columns: InferredColumns,
+    /// Whether another worker has ever changed them. Records that were admitted before may not fit its types.
+    has_other_writer: bool,
 }
 
 #[derive(Debug)]
@@ -81,10 +85,11 @@ impl ParquetColumns {
         Ok(Self {
             declared: Arc::new(table(&declared, &InferredColumns::default(), mapping)?),
             inferred: Some(Inferred {
-                pipe: pipe.name.clone(),
                 inference: Mutex::new(Inference::new(&stored)),
-                storing: tokio::sync::Mutex::new(()),
-                widened: Mutex::new(None),
+                stored: tokio::sync::Mutex::new(Stored {
+                    columns: stored,
+                    has_other_writer: false,
+                }),
                 states,
                 declared,
                 paths,
@@ -121,28 +126,33 @@ impl ParquetColumns {
     }
 
     /// The columns for the records that were checked. Their types are stored before any file has them.
-    pub(super) async fn table(&self) -> Result<Arc<Table>, DeliveryError> {
+    pub(super) async fn table(&self, records: &[UserRecord]) -> Result<Arc<Table>, DeliveryError> {
         let Some(inferred) = &self.inferred else {
             return Ok(Arc::clone(&self.declared));
         };
-        let _storing = inferred.storing.lock().await;
-        // Other workers of the pipe add and widen columns too.
+        let mut known = inferred.stored.lock().await;
         let stored = load(&*inferred.states, &inferred.declared).await?;
-        let columns = {
-            let mut inference = inferred.inference.lock();
-            inference.merge(&stored);
-            inference.fix(inferred.declared.list().is_empty())
-        };
+        known.has_other_writer |= stored != known.columns;
+        if known.has_other_writer {
+            inferred.inference.lock().merge(&stored);
+            reject(records, |record| {
+                inferred.admit(record.object().ok()?).err()
+            })?;
+        }
+
+        let needs_column = inferred.declared.list().is_empty();
+        let columns = inferred.inference.lock().fix(needs_column);
         if stored != columns {
             inferred.states.store_columns(json!(columns)).await?;
-            inferred.announce(&stored, &columns);
         }
-        table(&inferred.declared, &columns, &inferred.mapping).map(Arc::new)
+        known.columns = columns;
+        table(&inferred.declared, &known.columns, &inferred.mapping).map(Arc::new)
     }
 
-    /// A sentence about the last column whose type has changed.
-    pub(super) fn widened(&self) -> Option<String> {
-        self.inferred.as_ref()?.widened.lock().clone()
+    /// Whether the files have a column with this name if a record has such a field.
+    pub(super) fn takes(&self, name: &str) -> bool {
+        let mut declared = self.declared.mapper.columns().iter();
+        self.inferred.is_some() || declared.any(|column| column.name.eq_ignore_ascii_case(name))
     }
 }
 
@@ -160,15 +170,6 @@ impl Inferred {
             return Err(RecordError::NoField);
         }
         inference.admit(&fields)
-    }
-
-    fn announce(&self, before: &InferredColumns, after: &InferredColumns) {
-        for Widened { column, from, to } in after.widened_since(before) {
-            // The name of an inferred column comes from a record, so only the status has it.
-            warn!(pipe = self.pipe, from, to, "column widened");
-            let sentence = format!("the column {column:?} changed from {from} to {to}");
-            *self.widened.lock() = Some(sentence);
-        }
     }
 
     /// Whether the manifest says what the column with this name has.

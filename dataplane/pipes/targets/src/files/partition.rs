@@ -14,6 +14,9 @@ use serde_json::Value;
 const MISSING: &str = "__HIVE_DEFAULT_PARTITION__";
 /// The limit of stores that keep their objects in a file system.
 const NAME_BYTES_MAX: usize = 255;
+const PERIODS: [&str; 4] = ["year", "month", "day", "hour"];
+/// Starts the names of the default folders, because many records have a field such as `year`.
+const ARRIVAL: &str = "arrival_";
 
 /// Applies `partitionBy` and `partitionByTime`.
 #[derive(Debug)]
@@ -22,6 +25,8 @@ pub(super) struct Partitioner {
     time: Option<TimeFolders>,
     /// The most bytes of the folders of all fields together.
     bytes_max: usize,
+    /// See `guards_fields` of [`anabranch_pipe_api::pipe_state::PipeLease`].
+    guards_fields: bool,
 }
 
 #[derive(Debug)]
@@ -34,7 +39,8 @@ struct FieldFolder {
 struct TimeFolders {
     /// Without a source, the time of arrival counts.
     source: Option<Source>,
-    period: Period,
+    /// One folder for each period, from the year on. Each has the source of the field with its name.
+    folders: Vec<FieldFolder>,
 }
 
 /// Where a record goes. It is cheaper to compare than the text of its folder.
@@ -46,39 +52,106 @@ pub(super) struct Partition {
 }
 
 impl Partitioner {
-    pub(super) fn new(settings: &S3Target, mapping: &Mapping, bytes_max: usize) -> Self {
+    pub(super) fn new(
+        settings: &S3Target,
+        mapping: &Mapping,
+        bytes_max: usize,
+        guards_fields: bool,
+    ) -> Self {
         let field = ColumnSource::default();
         let source = |name: &String| Source::new(name, mapping.get(name).unwrap_or(&field));
-        let fields = settings.partition_by.iter().map(|name| FieldFolder {
-            name: name.clone(),
-            source: source(name),
-        });
+        let folder = |name: String| FieldFolder {
+            source: source(&name),
+            name,
+        };
+        let periods = |prefix: &str, period| {
+            let depth = match period {
+                Period::Year => 1,
+                Period::Month => 2,
+                Period::Day => 3,
+                Period::Hour => 4,
+            };
+            let names = PERIODS[..depth].iter();
+            names
+                .map(|name| folder(format!("{prefix}{name}")))
+                .collect()
+        };
         let time = match &settings.partition_by_time {
             Some(time) => Some(TimeFolders {
                 source: time.field.as_ref().map(source),
-                period: time.period,
+                folders: periods("", time.period),
             }),
             None if settings.partition_by.is_empty() => Some(TimeFolders {
                 source: None,
-                period: Period::Hour,
+                folders: periods(if guards_fields { ARRIVAL } else { "" }, Period::Hour),
             }),
             None => None,
         };
         Self {
-            fields: fields.collect(),
+            fields: settings.partition_by.iter().cloned().map(folder).collect(),
             time,
             bytes_max,
+            guards_fields,
         }
+    }
+
+    /// Rejects a record without a folder, and one whose folder would give a field another value: readers take each folder for a
+    /// column. `is_column` says whether the files show readers the field with a name.
+    pub(super) fn check(
+        &self,
+        record: &UserRecord,
+        is_column: impl Fn(&str) -> bool,
+    ) -> Result<(), RecordError> {
+        let partition = self.partition(record)?;
+        if !self.guards_fields {
+            return Ok(());
+        }
+        let check = |folder: &FieldFolder, is_same: &dyn Fn(&str) -> bool| {
+            if !is_column(&folder.name) {
+                return Ok(());
+            }
+            let own = folder.field_in(record)?;
+            if own.is_empty() || is_same(&own) {
+                return Ok(());
+            }
+            let field = folder.name.clone();
+            Err(RecordError::HiddenByFolder { field })
+        };
+
+        for folder in &self.fields {
+            if let Some(returned) = folder.returned_for(record) {
+                check(folder, &|own| own == returned)?;
+            }
+        }
+        for (index, folder) in self.time_folders().iter().enumerate() {
+            let time = partition.time;
+            check(folder, &|own| {
+                time.is_some_and(|time| own.parse() == Ok(time[index]))
+            })?;
+        }
+        Ok(())
     }
 
     pub(super) fn partition(&self, record: &UserRecord) -> Result<Partition, RecordError> {
         let mut fields = String::new();
-        for FieldFolder { name, source } in &self.fields {
-            let value = value(name, source.find(record, record.json().ok()))?;
+        for folder in &self.fields {
+            let name = &folder.name;
+            let value = match folder.returned_for(record) {
+                Some(returned) if self.guards_fields => returned.into(),
+                returned => match folder.field_in(record)? {
+                    own if own.is_empty() => returned.unwrap_or_default().into(),
+                    own => own,
+                },
+            };
             let start = fields.len();
             escape(name, &mut fields);
             fields.push('=');
-            escape(if value.is_empty() { MISSING } else { &value }, &mut fields);
+            if self.guards_fields && value == MISSING {
+                // Readers look for this word before they decode the name.
+                fields.push_str(&MISSING.replacen('_', "%5F", 1));
+            } else {
+                escape(if value.is_empty() { MISSING } else { &value }, &mut fields);
+            }
             if fields.len() - start > NAME_BYTES_MAX || fields.len() >= self.bytes_max {
                 let field = name.clone();
                 return Err(RecordError::LongPartition { field });
@@ -99,8 +172,7 @@ impl Partitioner {
     /// The folder of a partition, with a slash at its end.
     pub(super) fn folder(&self, partition: &Partition) -> String {
         let mut folder = partition.fields.clone();
-        let names = ["year", "month", "day", "hour"].into_iter().enumerate();
-        for (index, name) in names.take(self.time_depth()) {
+        for (index, FieldFolder { name, .. }) in self.time_folders().iter().enumerate() {
             let written = match partition.time {
                 Some([year, ..]) if index == 0 => write!(folder, "{name}={year:04}/"),
                 Some(time) => write!(folder, "{name}={:02}/", time[index]),
@@ -134,15 +206,8 @@ impl Partitioner {
         Ok(folder)
     }
 
-    /// The number of folders for the time.
-    fn time_depth(&self) -> usize {
-        match self.time.as_ref().map(|time| time.period) {
-            None => 0,
-            Some(Period::Year) => 1,
-            Some(Period::Month) => 2,
-            Some(Period::Day) => 3,
-            Some(Period::Hour) => 4,
-        }
+    fn time_folders(&self) -> &[FieldFolder] {
+        self.time.as_ref().map_or(&[], |time| &time.folders)
     }
 
     fn truncate(&self, time: DateTime) -> [i16; 4] {
@@ -152,8 +217,20 @@ impl Partitioner {
             time.day().into(),
             time.hour().into(),
         ];
-        parts[self.time_depth()..].fill(0);
+        parts[self.time_folders().len()..].fill(0);
         parts
+    }
+}
+
+impl FieldFolder {
+    fn field_in<'a>(&self, record: &'a UserRecord) -> Result<Cow<'a, str>, RecordError> {
+        value(&self.name, self.source.find(record, record.json().ok()))
+    }
+
+    /// The value that a transformation has returned for this folder.
+    fn returned_for<'a>(&self, record: &'a UserRecord) -> Option<&'a str> {
+        let values = record.folder_values.as_ref()?;
+        values.get(&self.name).map(String::as_str)
     }
 }
 

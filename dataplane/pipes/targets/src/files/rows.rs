@@ -87,10 +87,18 @@ impl Table {
 
 /// Fails with the records that are not rows of a table.
 pub(super) fn rejections(mapper: &Mapper, records: &[UserRecord]) -> Result<(), DeliveryError> {
-    let errors = records.iter().map(|record| {
+    reject(records, |record| {
         let is_new = !is_prepared(mapper, record);
         is_new.then(|| mapper.row(record).err()).flatten()
-    });
+    })
+}
+
+/// Fails with the records that have an `error`.
+pub(super) fn reject(
+    records: &[UserRecord],
+    error: impl Fn(&UserRecord) -> Option<RecordError>,
+) -> Result<(), DeliveryError> {
+    let errors = records.iter().map(error);
     let found = errors.enumerate().filter_map(|(offset, error)| {
         Some(RejectedRecord {
             offset,

@@ -68,7 +68,13 @@ impl S3Files {
         )?
         .with_storage_class(settings.storage_class.clone());
         Ok(Self {
-            naming: Naming::new(pipe, settings, compression, &bucket),
+            naming: Naming::new(
+                pipe,
+                settings,
+                compression,
+                &bucket,
+                connector.guards_fields,
+            ),
             format,
             only_json: settings.only_json == Some(true),
             earlier: EarlierFiles::default(),
@@ -84,7 +90,12 @@ impl Target for S3Files {
     }
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
-        self.naming.partitioner.partition(record)?;
+        let is_column = |name: &str| match &self.format {
+            Format::Raw | Format::Text => false,
+            Format::Lines(_) => true,
+            Format::Parquet(columns) => columns.takes(name),
+        };
+        self.naming.partitioner.check(record, is_column)?;
         if self.only_json && record.json().is_err() {
             return Err(RecordError::InvalidJson);
         }
@@ -105,7 +116,7 @@ impl Target for S3Files {
             Format::Raw => Content::Raw,
             Format::Text => Content::Text,
             Format::Lines(added) => Content::Lines(Arc::clone(added)),
-            Format::Parquet(columns) => Content::Parquet(columns.table().await?),
+            Format::Parquet(columns) => Content::Parquet(columns.table(batch.records).await?),
         };
         let files = self.naming.files(batch).await?;
         let puts = stream::iter(0..files.len()).map(|index| {
@@ -146,18 +157,6 @@ impl Target for S3Files {
     }
 
     fn unmapped(&self) -> Option<UnmappedSummary> {
-        let widened = match &self.format {
-            Format::Parquet(columns) => columns.widened(),
-            _ => None,
-        };
-        let unmapped = self.unmapped.summary().map(|summary| summary.sentence);
-        let sentence = [unmapped, widened]
-            .into_iter()
-            .flatten()
-            .reduce(|first, second| format!("{first}; {second}"))?;
-        Some(UnmappedSummary {
-            total: self.unmapped.total(),
-            sentence,
-        })
+        self.unmapped.summary()
     }
 }

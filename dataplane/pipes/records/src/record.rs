@@ -45,6 +45,8 @@ pub struct UserRecord {
     pub partition_key: Option<Text>,
     /// The explicit hash key that a mirror gives to the copy.
     pub hash_key: Option<Text>,
+    /// Names the streams that the record has passed, if it is a copy.
+    pub copy_mark: Option<Text>,
     pub data: Blob,
     /// The values for `partitionBy` that a transformation has returned, by their names.
     pub folder_values: Option<Arc<BTreeMap<String, String>>>,
@@ -93,6 +95,7 @@ impl UserRecord {
             approximate_arrival_timestamp: record.approximate_arrival_timestamp,
             partition_key: record.partition_key,
             hash_key: None,
+            copy_mark: record.copy_mark,
             data: record.data,
             folder_values: None,
             is_decoded: false,

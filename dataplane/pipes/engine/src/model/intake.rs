@@ -336,6 +336,7 @@ fn with_data(record: &UserRecord, data: Blob) -> UserRecord {
         approximate_arrival_timestamp: record.approximate_arrival_timestamp,
         partition_key: record.partition_key.clone(),
         hash_key: record.hash_key.clone(),
+        copy_mark: record.copy_mark.clone(),
         is_encrypted: record.is_encrypted,
         data,
         ..UserRecord::default()

@@ -13,14 +13,15 @@ use anabranch_pipes_records::Checkpoint;
 use anabranch_wire::versioned_json::decode;
 use tokio::time::sleep;
 
+use crate::progress::journal::STORE_INTERVAL;
 use crate::read::other_sites::OtherSites;
 use crate::run::{Run, within};
 use crate::state::pipe_state::PipeState;
 use crate::state::stored::key_at_source;
 use crate::tasks::Stop;
 
-/// A mirror stores the position of a record within this time of its copy.
-const STORED_WITHIN: Duration = Duration::from_secs(2);
+/// A mirror stores a copy, and the position of its record, within this time.
+const STORED_WITHIN: Duration = STORE_INTERVAL.saturating_add(Duration::from_millis(500));
 
 /// The copies of one mirror that the target has from the pipe at the mirror's source.
 #[derive(Debug)]
@@ -52,9 +53,11 @@ impl WrittenCopies {
         let Some((mirror, generation)) = twin else {
             return Ok(None);
         };
+        sleep(STORED_WITHIN).await;
         let Some(copies) = Self::of_mirror(state, mirror).await? else {
             return Ok(None);
         };
+        // The positions must cover those copies, also if the mirror was in the middle of a batch.
         sleep(STORED_WITHIN).await;
         for stored in state.progress(mirror).await?.positions {
             let copied = stored.sequence_number().map(Checkpoint::after);

@@ -37,12 +37,13 @@ impl Entry<'_> {
 
     /// `record` is the one at the entry's offset.
     pub(super) fn request(&self, record: &UserRecord) -> PutRecordsRequestEntry {
+        let is_copy = record.copy_mark.is_some();
         PutRecordsRequestEntry {
             data: Blob::clone(&self.data),
             partition_key: Option::clone(&self.partition_key),
             explicit_hash_key: self.hash_key.map(|key| Text::from(key.to_string())),
-            copy_mark: None,
-            copied_at: record.approximate_arrival_timestamp,
+            copy_mark: record.copy_mark.clone(),
+            copied_at: record.approximate_arrival_timestamp.filter(|_| is_copy),
         }
     }
 

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Endpoint, Route};
+use crate::link_local;
 use crate::proxy::Proxy;
 use crate::socket::{self, HTTP1, HTTP2, Socket};
 
@@ -123,7 +124,7 @@ impl Connections {
     ) -> Self {
         let proxy = match route {
             Route::Local | Route::Direct => None,
-            Route::Proxied => Proxy::of(&endpoint),
+            Route::Proxied | Route::Guarded => Proxy::of(&endpoint),
         };
         Self {
             endpoint,
@@ -230,6 +231,10 @@ impl Connections {
                 .await;
         };
 
+        if self.route == Route::Guarded {
+            let checked = link_local::check_host(self.endpoint.host());
+            checked.map_err(|error| SendError::Connect(io::Error::other(error)))?;
+        }
         let failed = |error: io::Error| SendError::Connect(proxy.failure(&error));
         let to_proxy = proxy.connect(self.tls.as_ref()).await.map_err(failed)?;
         // Many proxies open tunnels only to the port of HTTPS.
@@ -242,7 +247,12 @@ impl Connections {
 
     async fn connect_directly(&self, sharing: Sharing) -> io::Result<Socket> {
         let is_small = self.route == Route::Local && sharing == Sharing::Dedicated;
-        let addresses = socket::addresses(&self.endpoint).await?;
+        let addresses = match self.route {
+            Route::Guarded => {
+                link_local::resolve(self.endpoint.host(), self.endpoint.port()).await?
+            }
+            _ => socket::addresses(&self.endpoint).await?,
+        };
         socket::connect(&addresses, is_small.then_some(LOCAL_SOCKET_BYTES)).await
     }
 

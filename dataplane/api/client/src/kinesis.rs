@@ -182,7 +182,7 @@ impl Kinesis {
         Ok(Self::with_tls(endpoint, tls, region, credentials).with_route(Route::Local))
     }
 
-    /// Creates a client of a server elsewhere, with [`Route::Proxied`]. `tls` is for an endpoint with `https`.
+    /// Creates a client of a server elsewhere, with [`Route::Guarded`]. `tls` is for an endpoint with `https`.
     pub fn with_tls(
         endpoint: Endpoint,
         tls: Option<Arc<rustls::ClientConfig>>,
@@ -190,7 +190,7 @@ impl Kinesis {
         credentials: Credentials,
     ) -> Self {
         let tls = tls.filter(|_| endpoint.scheme() == Scheme::Https);
-        let connections = Connections::new(endpoint, tls, Protocol::Http1, Route::Proxied);
+        let connections = Connections::new(endpoint, tls, Protocol::Http1, Route::Guarded);
         let signer = Signer::new(credentials.into(), Scope::kinesis(region));
         Self::new(connections, signer, Codec::Cbor, TIMEOUT)
     }

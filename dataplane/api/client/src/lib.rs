@@ -82,6 +82,7 @@ mod endpoint;
 mod hint;
 mod kinesis;
 mod lineage;
+pub mod link_local;
 mod page;
 mod position;
 mod proxy;

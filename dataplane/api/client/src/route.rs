@@ -12,6 +12,8 @@ pub enum Route {
     Direct,
     /// Through the proxy.
     Proxied,
+    /// Like `Proxied`, but to no [link-local address](crate::link_local). The author of a pipe has chosen the endpoint.
+    Guarded,
 }
 
 impl Route {

@@ -12,7 +12,7 @@ use reqwest::Method;
 use reqwest::header::{HeaderMap, HeaderValue};
 use ring::digest::{SHA256, digest};
 
-use super::client::{build, client_builder};
+use super::client::{build, client_builder, unguarded_client_builder};
 use super::secrets_in_errors::without_signed_request;
 use super::tls::{TlsMaterial, Verification};
 use super::{Connector, misconfigured};
@@ -179,7 +179,7 @@ impl Issuer {
         let tls = TlsMaterial::default().config(Verification::ChainAndName)?;
         match self {
             Self::Process(source) => {
-                let fetching = source.fetch(region, || client_builder(tls.clone()));
+                let fetching = source.fetch(region, || unguarded_client_builder(tls.clone()));
                 fetching.await.map_err(identity_failure)
             }
             Self::Role {

@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
+use super::client::check_url;
 use super::iceberg::{IcebergConnection, Properties, base_url, headers_in};
 use super::{S3Stores, connection_failure, without_signed_request};
 
@@ -183,6 +184,7 @@ impl CatalogTable {
             .headers(own_headers.clone())
             .build()
             .map_err(unreachable)?;
+        check_url(request.url())?;
         *request.body_mut() = body.map(|body| body.to_string().into());
         self.connection
             .authentication

@@ -14,7 +14,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName};
 use reqwest::{Body, Client, Request};
 use serde_json::Value;
 
-use super::client::{build, client_builder};
+use super::client::{build, check_url, client_builder};
 use super::http::sensitive_header;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
@@ -215,7 +215,9 @@ async fn fetch_token(
         .headers(headers_in(properties)?)
         .body(form);
     let failed = |error: reqwest::Error| connection_failure(&error, with_causes(&error));
-    let response = request.send().await.map_err(failed)?;
+    let request = request.build().map_err(failed)?;
+    check_url(request.url())?;
+    let response = client.execute(request).await.map_err(failed)?;
     let status = response.status();
     let body = response.bytes().await.map_err(failed)?;
     if !status.is_success() {

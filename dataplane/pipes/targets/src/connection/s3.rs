@@ -21,7 +21,7 @@ use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use rustls::ClientConfig;
 
-use super::client::{build, client_builder};
+use super::client::{build, check_url, client_builder};
 use super::http::CHECK_CLOCK;
 use super::{AwsCredentials, Connector, cause, connection_failure, misconfigured};
 
@@ -216,6 +216,7 @@ fn store(
     if let Some(endpoint) = address.endpoint {
         let url = Url::parse(endpoint)
             .map_err(|error| misconfigured(format!("the endpoint is not valid: {error}")))?;
+        check_url(&url)?;
         builder = builder
             .with_endpoint(url.as_str().trim_end_matches('/'))
             .with_allow_http(true);

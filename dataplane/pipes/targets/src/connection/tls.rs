@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use anabranch_client::link_local::LinkLocalError;
 use anabranch_client::server_verifier;
 use anabranch_crds::pipe::TargetTls;
 use anabranch_pipes_records::DeliveryError;
@@ -215,6 +216,9 @@ pub(crate) fn connection_failure(
     error: &(dyn std::error::Error + 'static),
     message: String,
 ) -> DeliveryError {
+    if cause::<LinkLocalError>(error).is_some() {
+        return misconfigured(message);
+    }
     let hint = match cause::<Error>(error) {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
             "set tls.ca to the CA of the target"

@@ -98,6 +98,10 @@ def test_each_difference_is_named_before_a_record_is_blocked(site, server):
     arn = create(here, name, 1)
     tried = try_pipe(server, manifest(name, source))
     apply(server, manifest(name, source))
+    # The mirror raises these two itself.
+    eventually(lambda: (found := differences(server, name)) and found.keys().isdisjoint({"retention", "encryption"}))
+    protected = summary(here, name)
+    assert (protected["RetentionPeriodHours"], protected["KeyId"]) == (168, "alias/aws/kinesis")
     waited = run(server, "pipe", "wait", name, "--wait", "40s")
     status = run(server, "status", name)
     assert (tried.returncode, waited.returncode) == (0, 0)
@@ -107,10 +111,8 @@ def test_each_difference_is_named_before_a_record_is_blocked(site, server):
     assert {field: (it["Source"], it["Target"], it["IsSevere"]) for field, it in found.items()} == {
         "maxRecordSize": ("2Mi", "1Mi", True),
         "recordDistribution": ("Auto", "UserPartitionKey", False),
-        "retention": ("168h", "24h", False),
         "mode": ("OnDemand", "Provisioned", False),
         "shards": ("4", "1", False),
-        "encryption": ("alias/aws/kinesis", "none", False),
     }
     for output in (tried.stderr, waited.stderr, status.stdout):
         assert all(it["Message"] in output for it in found.values()), output

@@ -50,5 +50,5 @@ pub use opensearch::{DOCUMENTS, OpenSearchTarget, VERSIONS};
 pub use postgres::PostgresTarget;
 pub use sns::SnsTarget;
 pub use state::{AcknowledgedCopy, PipeStore, ShardStates, StoredEntry};
-pub use stream::StreamTarget;
+pub use stream::{StreamTarget, protection};
 pub use webhook::WebhookTarget;

@@ -4,6 +4,7 @@
 
 mod call_size;
 mod entries;
+pub mod protection;
 mod remainders;
 
 use std::collections::HashSet;
@@ -149,7 +150,10 @@ impl StreamTarget {
     ) -> Result<(), DeliveryError> {
         let chosen = call.iter().map(|index| &entries[*index]);
         let requests = chosen.map(|entry| entry.request(&batch.records[entry.offset]));
+        let is_own = matches!(self.server, Server::Own(_));
+        let has_encrypted = batch.records.iter().any(|record| record.is_encrypted);
         let input = PutRecordsInput {
+            requires_encryption: (is_own && has_encrypted).then_some(true),
             stream_name: Some(self.stream.clone()),
             records: requests.collect(),
             wants_leadership: self.is_mirror.then_some(true),
@@ -159,7 +163,7 @@ impl StreamTarget {
 
         let sent_at = Instant::now();
         let result = match &self.server {
-            Server::Own(kinesis) => kinesis.put_records(&input).await,
+            Server::Own(kinesis) => protection::put(kinesis, &input, batch.source).await?,
             Server::Other(server) => {
                 let result = server.put(&input, &batch.source.region).await?;
                 let bytes = call.iter().map(|index| entries[*index].bytes()).sum();

@@ -26,6 +26,7 @@ use crate::mirror::{SourceWatch, identify_target, read_failure, returned_copies}
 use crate::model::assignment::parse_start;
 use crate::model::intake::Intake;
 use crate::model::retry::RETRY_BACKOFF;
+use crate::pipe::copies::keep_protected;
 use crate::pipe::shards::{Membership, OPEN_TIMEOUT, Shards};
 use crate::progress::journal::{Counter, Journal, Owner, STORE_INTERVAL};
 use crate::progress::ledger::Ledger;
@@ -267,6 +268,7 @@ impl PipeTask {
                 state: self.state.clone(),
                 orders: self.replay.clone(),
             };
+            tasks.spawn(keep_protected(Arc::clone(&run), input.summary));
             tasks.spawn(discards::keep_up(Arc::clone(&run), self.state.clone()));
             tasks.spawn(replays.run(Arc::clone(&run)));
         }

@@ -75,6 +75,15 @@ pub(crate) trait Services: Debug + Send + Sync {
         Ok(())
     }
 
+    /// Gives a stream of the pipe's own server at least the retention and the encryption of `source`.
+    async fn protect(
+        &self,
+        _stream: &str,
+        _source: &StreamDescriptionSummary,
+    ) -> Result<(), CallError> {
+        Ok(())
+    }
+
     /// Whether a stream of the pipe's own server has this copy, or had it until it expired.
     async fn target_has(&self, stream: &str, witness: Witness) -> Result<bool, CallError>;
 

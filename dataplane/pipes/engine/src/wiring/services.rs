@@ -18,7 +18,7 @@ use anabranch_pipe_api::failover::{
 };
 use anabranch_pipe_api::purge::{DescribePurgeInput, DescribePurgeOutput};
 use anabranch_pipes_records::{DeliveryError, Source};
-use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
+use anabranch_pipes_targets::{Environment, ShardStates, SourceClient, protection};
 use anabranch_wire::shapes::{
     DescribeStreamSummaryInput, DescribeStreamSummaryOutput, GetRecordsInput, GetRecordsOutput,
     GetShardIteratorOutput, Shard, StreamDescriptionSummary, SubscribeToShardInput,
@@ -143,6 +143,14 @@ impl Services for RealServices {
         let own = &self.environment.kinesis;
         own.call_without_output(Operation::APPLY_MANIFESTS, &input)
             .await
+    }
+
+    async fn protect(
+        &self,
+        stream: &str,
+        source: &StreamDescriptionSummary,
+    ) -> Result<(), CallError> {
+        protection::protect(&self.environment.kinesis, stream, source).await
     }
 
     async fn target_has(&self, stream: &str, witness: Witness) -> Result<bool, CallError> {

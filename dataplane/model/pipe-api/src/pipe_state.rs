@@ -112,6 +112,10 @@ pub struct PipeLease {
     /// Increases each time the pipe moves.
     #[serde(default)]
     pub generation: u64,
+    /// Whether no folder of the pipe's files may hide a field of their records. A pipe whose first lease lacks this member keeps the
+    /// folders that its readers expect, for as long as it exists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guards_fields: bool,
     /// The members that other releases have added. Each change of the lease keeps them.
     #[serde(flatten)]
     pub unknown: Map<String, Value>,

@@ -215,6 +215,7 @@ pub(crate) fn next_lease(
                 "Latest" => anabranch_client::rfc3339(anabranch_wire::Timestamp(latest)),
                 from => from.to_owned(),
             },
+            guards_fields: before.is_none_or(|before| before.guards_fields),
             unknown: before
                 .map(|before| before.unknown.clone())
                 .unwrap_or_default(),
@@ -288,6 +289,7 @@ mod tests {
                             from: String::new(),
                             start: String::new(),
                             generation: 0,
+                            guards_fields: false,
                             unknown: serde_json::Map::new(),
                         },
                     );

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use anabranch_crds::desired_pipe::Target as Spec;
-use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries, is_zero_based_lease};
+use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries, PipeLease, is_zero_based_lease};
 use anabranch_pipes_records::{DeliveryError, Target, Transform};
 use anabranch_pipes_targets::{
     AlertmanagerTarget, Environment, FunctionTarget, HttpTarget, IcebergTable, OpenSearchTarget,
@@ -12,6 +12,7 @@ use anabranch_pipes_targets::{
     TransformTarget, WebhookTarget, WindowTarget,
 };
 use anabranch_wire::ErrorKind;
+use anabranch_wire::versioned_json::decode;
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
@@ -28,6 +29,9 @@ pub(crate) async fn open_target(
     let mut connector = configured.connector(environment);
     if let Spec::Postgres(_) | Spec::Redshift(_) | Spec::OpenSearch(_) = pipe.target {
         connector.has_zero_based_lease = has_zero_based_lease(&state, &pipe.name).await?;
+    }
+    if let Spec::S3(_) = pipe.target {
+        connector.guards_fields = guards_fields(&state, &pipe.name).await?;
     }
 
     Ok(match &pipe.target {
@@ -77,6 +81,24 @@ async fn has_zero_based_lease(state: &PipeState, pipe: &str) -> Result<bool, Del
         Ok(lease) => Ok(lease.as_ref().is_some_and(is_zero_based_lease)),
         // `anabranch pipe try` may not read the state. The rules for such a lease check more.
         Err(error) if error.is(ErrorKind::AccessDeniedException) => Ok(true),
+        Err(error) => Err(state_failure(&error)),
+    }
+}
+
+async fn guards_fields(state: &PipeState, pipe: &str) -> Result<bool, DeliveryError> {
+    let key = format!("{LEASES}{pipe}");
+    match state.entry(&key).await {
+        Ok(Some(lease)) => decode::<PipeLease>(&key, &lease)
+            .map(|lease| lease.guards_fields)
+            .map_err(|error| state_failure(&error)),
+        Ok(None) => Ok(true),
+        // `anabranch pipe try` shows what a new pipe would do if it may not read the state, or if the server is not Anabranch.
+        Err(error)
+            if error.is(ErrorKind::AccessDeniedException)
+                || error.is(ErrorKind::UnknownOperationException) =>
+        {
+            Ok(true)
+        }
         Err(error) => Err(state_failure(&error)),
     }
 }

@@ -31,14 +31,14 @@ pub(super) enum Reader {
 /// Converts the values of one document.
 pub(super) struct Converter<'a> {
     pub(super) reader: Reader,
-    /// Whether a column takes a field whose name differs in case.
+    /// Whether a column takes a field whose name differs in case, underscores or hyphens.
     pub(super) ignores_case: bool,
     /// The fields without a column.
     pub(super) unmapped: Vec<Cow<'a, str>>,
 }
 
 impl<'a> Converter<'a> {
-    /// The field for each column. A field with exactly its name goes before one that differs in case.
+    /// The field for each column. A field with exactly its name goes first, and then one that differs only in case.
     pub(super) fn match_fields(
         &mut self,
         columns: &Columns,
@@ -57,12 +57,16 @@ impl<'a> Converter<'a> {
             }
         }
 
-        for (name, node) in others {
-            match columns.ignoring_case(&name).filter(|_| self.ignores_case) {
-                Some(index) if nodes[index].is_none() => nodes[index] = Some(node),
-                _ => self.unmapped.push(name),
+        if self.ignores_case {
+            for find in [Columns::ignoring_case, Columns::ignoring_separators] {
+                others.retain(|(name, node)| {
+                    let free = find(columns, name).filter(|index| nodes[*index].is_none());
+                    free.inspect(|index| nodes[*index] = Some(*node)).is_none()
+                });
             }
         }
+        self.unmapped
+            .extend(others.into_iter().map(|(name, _)| name));
         nodes
     }
 
@@ -210,7 +214,12 @@ impl<'a> Converter<'a> {
             }
             (Reader::Postgres, DataType::Time) if text == END_OF_DAY => true,
             (_, DataType::Time) => notation.unit.is_none() && !time::may_have_zone(&text),
-            (_, DataType::Boolean | DataType::Binary) => true,
+            (_, DataType::Boolean) => true,
+            // PostgreSQL decodes its own hexadecimal format, and would store the characters of any other text.
+            (_, DataType::Binary) => text.starts_with("\\x"),
+            (_, DataType::List(element)) if element.kind == DataType::Binary => {
+                text.contains("\\x") || text == "{}"
+            }
             (_, DataType::VarChar(_) | DataType::VarBytes(_)) | (Reader::Redshift, _) => false,
             (Reader::Postgres, _) => !is_number(),
         };

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::fmt;
 
+use super::path::plain_letters;
+
 /// The most decimal digits that 128 bits hold.
 const PRECISION_MAX: u8 = 38;
 /// How deeply a manifest may nest lists, maps and structs.
@@ -58,6 +60,7 @@ pub struct Columns {
     list: Vec<Column>,
     by_name: HashMap<String, usize>,
     by_lowercase_name: HashMap<String, usize>,
+    by_plain_name: HashMap<String, usize>,
 }
 
 impl Column {
@@ -77,6 +80,9 @@ impl Columns {
             by_name: names().map(|(at, name)| (name.clone(), at)).collect(),
             by_lowercase_name: names()
                 .map(|(at, name)| (name.to_lowercase(), at))
+                .collect(),
+            by_plain_name: names()
+                .map(|(at, name)| (plain_letters(name).collect(), at))
                 .collect(),
             list,
         }
@@ -98,6 +104,12 @@ impl Columns {
 
     pub fn ignoring_case(&self, name: &str) -> Option<usize> {
         self.by_lowercase_name.get(&name.to_lowercase()).copied()
+    }
+
+    /// Also ignores underscores and hyphens.
+    pub(super) fn ignoring_separators(&self, name: &str) -> Option<usize> {
+        let plain: String = plain_letters(name).collect();
+        self.by_plain_name.get(&plain).copied()
     }
 }
 

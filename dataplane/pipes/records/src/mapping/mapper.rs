@@ -6,9 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use anabranch_crds::pipe::{BinaryEncoding, Mapping, Metadata};
 
 use super::convert::{Converter, Reader};
+use super::path::{is_same_name, rest_after};
 use super::source::Notation;
 use super::value::write_object;
-use super::{Column, Columns, Found, Source, Value};
+use super::{Column, Columns, FieldPath, Found, Source, Value};
+use crate::json::Node;
 use crate::record::UserRecord;
 use crate::record_error::RecordError;
 
@@ -26,6 +28,8 @@ pub struct Mapper {
     reader: Reader,
     /// See [`Self::after_json_schema`].
     follows_schema: bool,
+    /// See [`Self::for_updates`].
+    updates: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -81,6 +85,7 @@ impl Mapper {
             sources,
             reader,
             follows_schema: false,
+            updates: false,
         })
     }
 
@@ -92,6 +97,20 @@ impl Mapper {
             follows_schema: true,
             ..self
         }
+    }
+
+    /// Adapts the mapper to rows that update stored ones. A missing value keeps the stored one, so a field below `null` is `NULL`.
+    #[must_use]
+    pub fn for_updates(self) -> Self {
+        Self {
+            updates: true,
+            ..self
+        }
+    }
+
+    /// Whether `mapping` names the column with this index.
+    pub(super) fn is_mapped(&self, index: usize) -> bool {
+        self.sources[index].is_some()
     }
 
     /// An ID that no other mapper in the process has.
@@ -135,25 +154,85 @@ impl Mapper {
         let mut values = Vec::with_capacity(self.sources.len());
         for (index, (column, source)) in self.columns().iter().zip(&self.sources).enumerate() {
             let node = nodes.as_ref().and_then(|nodes| nodes[index]);
+            let by_name = node.map_or(Found::Nothing, Found::Node);
             let found = match source {
-                Some(source) => source.find(record, root),
-                None => node.map_or(Found::Nothing, Found::Node),
+                None => by_name,
+                Some(Source::Field(path, _))
+                    if node.is_some() && is_same_name(path.as_str(), &column.name) =>
+                {
+                    by_name
+                }
+                Some(source) => {
+                    // The column does not take the field with its name, unless its path says so.
+                    let passed_over = root.zip(node).and_then(|(root, node)| name_of(node, root));
+                    converter.unmapped.extend(passed_over);
+                    source.find(record, root)
+                }
             };
-            if source.is_some() && node.is_some() {
-                // The column does not take the field with its name, unless its path says so.
-                converter.unmapped.push(Cow::Borrowed(&column.name));
-            }
             let notation = source.as_ref().map_or(plain, Source::notation);
-            values.push(converter.convert(column, found, notation)?);
+            values.push(match converter.convert(column, found, notation)? {
+                Value::Missing if self.is_erased(source.as_ref(), root) => Value::Null,
+                value => value,
+            });
         }
 
-        let mut unmapped = converter.unmapped;
-        unmapped.retain(|name| !self.keeps_data && !self.has_path_through(name));
+        let unmapped = match root {
+            Some(root) if !self.keeps_data => self.without_paths(converter.unmapped, root),
+            _ => Vec::new(),
+        };
         Ok(Row { values, unmapped })
     }
 
-    fn has_path_through(&self, name: &str) -> bool {
-        let mut sources = self.sources.iter().flatten();
-        sources.any(|source| matches!(source, Source::Field(path, _) if path.starts_with(name)))
+    fn is_erased(&self, source: Option<&Source>, root: Option<Node<'_>>) -> bool {
+        match (source, root) {
+            (Some(Source::Field(path, _)), Some(root)) => self.updates && path.is_erased(root),
+            _ => false,
+        }
+    }
+
+    /// What remains of the fields with these names, if the paths of `mapping` take their parts.
+    fn without_paths<'a>(&self, names: Vec<Cow<'a, str>>, root: Node<'a>) -> Vec<Cow<'a, str>> {
+        let paths = self.sources.iter().filter_map(|source| match source {
+            Some(Source::Field(path, _)) => Some(path.as_str()),
+            _ => None,
+        });
+        let mut left = Vec::new();
+        for name in names {
+            let rests = paths.clone().filter_map(|path| rest_after(path, &name));
+            let rests: Vec<&str> = rests.collect();
+            if rests.is_empty() {
+                left.push(name);
+            } else if let Some(node) = FieldPath::new(&name).find(root) {
+                add_fields_off_paths(&name, node, &rests, &mut left);
+            }
+        }
+        left
+    }
+}
+
+fn name_of<'a>(field: Node<'a>, object: Node<'a>) -> Option<Cow<'a, str>> {
+    let mut fields = object.fields();
+    let found = fields.find(|(_, node)| std::ptr::eq(node.raw(), field.raw()));
+    found.map(|(name, _)| name)
+}
+
+/// Adds the fields below `node` that none of the `paths` leads to. The paths begin at `node`, whose own path is `prefix`.
+fn add_fields_off_paths(
+    prefix: &str,
+    node: Node<'_>,
+    paths: &[&str],
+    left: &mut Vec<Cow<'_, str>>,
+) {
+    if paths.contains(&"") {
+        return;
+    }
+    for (name, child) in node.fields() {
+        let rests = paths.iter().filter_map(|path| rest_after(path, &name));
+        let rests: Vec<&str> = rests.collect();
+        if rests.is_empty() {
+            left.push(format!("{prefix}.{name}").into());
+        } else if !rests.contains(&"") {
+            add_fields_off_paths(&format!("{prefix}.{name}"), child, &rests, left);
+        }
     }
 }

@@ -156,6 +156,13 @@ fn a_database_judges_only_what_it_would_not_round() {
         time without time zone | "12:00:00+05:00" | -
         time without time zone | "4:05 PM" | "4:05 PM"
         boolean | "yes" | "yes"
+        bytea | "AQID+g==" | "\\x010203fa"
+        bytea | "0102fa" | "\\x0102fa"
+        bytea | "\\x0102" | "\\x0102"
+        bytea | "abcd" | -
+        bytea | "not base64!" | -
+        bytea[] | [["AQ=="],[null]] | [["\\x01"],[null]]
+        bytea[] | "{AQ==}" | -
     "#;
     assert_table(table, |kind| {
         let columns = vec![Column::optional("v", DataType::of_sql(kind))];
@@ -190,6 +197,86 @@ fn fields_find_their_columns_and_the_others_are_named() {
         r#""x" does not fit the column s.a: expected an integer of 32 bits"#
     );
     assert!(Mapper::for_files(columns, &mapping(json!({ "nothing": {} }))).is_err());
+}
+
+#[test]
+fn a_field_fills_the_column_that_differs_in_separators() {
+    let sources =
+        mapping(json!({ "unit_price": { "round": true }, "key_id": { "field": "keyId" } }));
+    let columns = columns("id:int,user_id:int,unit_price:int,key_id:int");
+    let mapper = Mapper::for_files(columns, &sources).expect("valid");
+    for (data, expected, unmapped) in [
+        (r#"{"userId":1,"_id":2}"#, r#"{"user_id":1}"#, &["_id"][..]),
+        (
+            r#"{"user-id":1,"USER_ID":2}"#,
+            r#"{"user_id":2}"#,
+            &["user-id"],
+        ),
+        (
+            r#"{"unitPrice":1.6,"keyId":3}"#,
+            r#"{"unit_price":2,"key_id":3}"#,
+            &[],
+        ),
+    ] {
+        let found = row(&mapper, data).expect("a row");
+        assert_eq!(found.0, expected);
+        assert_eq!(found.1, unmapped);
+    }
+}
+
+#[test]
+fn an_update_clears_the_columns_below_a_replaced_parent() {
+    let sources =
+        json!({ "city": { "field": "user.address.city" }, "sku": { "field": "items.1.sku" } });
+    let new = || {
+        Mapper::for_database(
+            columns("id:int,city:string,sku:int"),
+            &mapping(sources.clone()),
+        )
+    };
+    let inserts = new().expect("valid");
+    let updates = new().expect("valid").for_updates();
+    for (fields, expected) in [
+        (r#""user":null"#, r#"{"id":1,"city":null}"#),
+        (r#""user":{"address":null}"#, r#"{"id":1,"city":null}"#),
+        (r#""user.address":"unknown""#, r#"{"id":1,"city":null}"#),
+        (r#""user":{"address":{}}"#, r#"{"id":1}"#),
+        (r#""items":[{"sku":1}]"#, r#"{"id":1,"sku":null}"#),
+        (r#""other":null"#, r#"{"id":1}"#),
+    ] {
+        let data = format!(r#"{{"id":1,{fields}}}"#);
+        assert_eq!(row(&updates, &data).expect("a row").0, expected);
+        assert_eq!(row(&inserts, &data).expect("a row").0, r#"{"id":1}"#);
+    }
+}
+
+#[test]
+fn the_summary_names_what_stops_arriving_at_any_depth() {
+    let sources =
+        json!({ "country": { "field": "customer.country" }, "zip": { "field": "cutsomer.zip" } });
+    let columns =
+        columns("serial:int,coupon:int,country:string,zip:int,items:list<struct<sku:int>>");
+    let mapper = Mapper::for_files(columns, &mapping(sources)).expect("valid");
+    let unmapped = UnmappedFields::default();
+    let sentence_after = |data: &str, rows: usize| {
+        let record = UserRecord::of(data);
+        for _ in 0..rows {
+            let row = mapper.row(&record).expect("a row");
+            unmapped.count(&row.unmapped);
+            unmapped.count_values(&mapper, &row.values);
+        }
+        unmapped.summary().expect("a summary").sentence
+    };
+    sentence_after(r#"{"customer":{"country":"de"},"items":[{"sku":1}]}"#, 5);
+    assert_eq!(
+        sentence_after(r#"{"coupon":1,"customer":{"country":"de"}}"#, 1),
+        "the latest rows had no value for: zip (6 rows)"
+    );
+    assert_eq!(
+        sentence_after(r#"{"customer":{"land":"de"},"items":[{}]}"#, 20),
+        "20 values had no column: customer.land; \
+         the latest rows had no value for: country (20 rows), zip (26 rows), items.sku (20 rows)"
+    );
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod added_fields;
 mod change_event;
 mod convert;
 mod data_type;
+mod empty_columns;
 mod mapper;
 #[cfg(test)]
 mod mapping_test;

@@ -18,9 +18,14 @@ impl FieldPath {
         find(root, &self.0)
     }
 
-    /// Whether the path leads through this top-level field.
-    pub(super) fn starts_with(&self, name: &str) -> bool {
-        ends(&self.0).any(|end| is_same_name(&self.0[..end], name))
+    /// Whether a document that lacks the field has erased it. As in a JSON merge patch (RFC 7396), an object changes only the fields
+    /// that it has, and any other value replaces all that was below it.
+    pub(super) fn is_erased(&self, root: Node<'_>) -> bool {
+        is_erased(root, &self.0)
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        &self.0
     }
 }
 
@@ -38,6 +43,19 @@ fn find<'a>(node: Node<'a>, path: &str) -> Option<Node<'a>> {
     })
 }
 
+fn is_erased(node: Node<'_>, path: &str) -> bool {
+    node.kind() != Kind::Object
+        || ends(path).skip(1).any(|end| {
+            child(node, &path[..end]).is_some_and(|child| is_erased(child, &path[end + 1..]))
+        })
+}
+
+/// The rest of `path` after the field `name`, if the path leads to that field or through it.
+pub(super) fn rest_after<'a>(path: &'a str, name: &str) -> Option<&'a str> {
+    let end = ends(path).find(|end| is_same_name(&path[..*end], name))?;
+    Some(path.get(end + 1..).unwrap_or_default())
+}
+
 /// Where the first name of a path can end, from the longest name to the shortest.
 fn ends(path: &str) -> impl Iterator<Item = usize> {
     std::iter::once(path.len()).chain(path.rmatch_indices('.').map(|(at, _)| at))
@@ -53,7 +71,14 @@ fn child<'a>(node: Node<'a>, name: &str) -> Option<Node<'a>> {
     })
 }
 
-fn is_same_name(one: &str, other: &str) -> bool {
+/// The letters that `userId`, `user_id` and `User-ID` have in common. A leading underscore stays, because `_id` is not `id`.
+pub(super) fn plain_letters(name: &str) -> impl Iterator<Item = char> {
+    let (prefix, rest) = name.split_at(name.len() - name.trim_start_matches('_').len());
+    let letters = rest.chars().filter(|letter| !matches!(letter, '_' | '-'));
+    prefix.chars().chain(letters.flat_map(char::to_lowercase))
+}
+
+pub(super) fn is_same_name(one: &str, other: &str) -> bool {
     let other = other.chars().flat_map(char::to_lowercase);
     one.chars().flat_map(char::to_lowercase).eq(other)
 }

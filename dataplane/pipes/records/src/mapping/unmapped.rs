@@ -1,10 +1,13 @@
-//! Counts the fields that no column takes.
+//! Counts the fields that no column takes, and notices the columns that no field fills.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+
+use super::empty_columns::EmptyColumns;
+use super::{Mapper, Value};
 
 /// How many names of fields the summary lists.
 const NAMES_MAX: usize = 8;
@@ -17,6 +20,7 @@ pub struct UnmappedFields {
     total: AtomicU64,
     /// The names of the first such fields.
     names: Mutex<BTreeSet<String>>,
+    empty: Mutex<EmptyColumns>,
 }
 
 /// What the status of a pipe says about values without a column.
@@ -43,13 +47,40 @@ impl UnmappedFields {
         }
     }
 
+    /// Notes which columns of `mapper` have a value in a row.
+    pub fn count_values<'a>(
+        &self,
+        mapper: &Mapper,
+        values: impl IntoIterator<Item = &'a Value<'a>>,
+    ) {
+        self.empty.lock().count_row(mapper, values);
+    }
+
     /// The number of values that were left out.
     pub fn total(&self) -> u64 {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// `None` if every value has had a column.
+    /// `None` if every value has had a column, and no column has stopped getting values.
     pub fn summary(&self) -> Option<UnmappedSummary> {
+        let sentences = [self.about_fields(), self.about_columns()];
+        let sentences: Vec<String> = sentences.into_iter().flatten().collect();
+        let sentence = sentences.join("; ");
+        let total = self.total();
+        (!sentences.is_empty()).then_some(UnmappedSummary { total, sentence })
+    }
+
+    fn about_columns(&self) -> Option<String> {
+        let mut columns = self.empty.lock().stopped();
+        if columns.len() > NAMES_MAX {
+            columns.truncate(NAMES_MAX);
+            columns.push("…".to_owned());
+        }
+        let names = columns.join(", ");
+        (!columns.is_empty()).then(|| format!("the latest rows had no value for: {names}"))
+    }
+
+    fn about_fields(&self) -> Option<String> {
         let total = Some(self.total()).filter(|total| *total > 0)?;
         let names = self.names.lock();
         let more = if names.len() == NAMES_MAX {
@@ -63,9 +94,6 @@ impl UnmappedFields {
             .collect::<Vec<_>>()
             .join(", ");
         let values = if total == 1 { "value" } else { "values" };
-        Some(UnmappedSummary {
-            total,
-            sentence: format!("{total} {values} had no column: {names}{more}"),
-        })
+        Some(format!("{total} {values} had no column: {names}{more}"))
     }
 }

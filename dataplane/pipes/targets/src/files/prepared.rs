@@ -43,6 +43,7 @@ pub(super) fn prepare_values(
 ) -> Result<(), RecordError> {
     let row = mapper.row(record)?;
     unmapped.count(&row.unmapped);
+    unmapped.count_values(mapper, &row.values);
     let mut packer = Packer {
         json: record.json().map_or("", Node::raw),
         data: record.data.as_ref(),
@@ -61,6 +62,7 @@ pub(super) fn prepare_line(
 ) -> Result<(), RecordError> {
     let row = mapper.row(record)?;
     unmapped.count(&row.unmapped);
+    unmapped.count_values(mapper, &row.values);
     let mut line = Vec::with_capacity(record.data.len());
     row.write_json(mapper.columns(), &mut line);
     let bytes = line.capacity();

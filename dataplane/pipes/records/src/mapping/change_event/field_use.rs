@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use anabranch_crds::pipe::Metadata;
 
+use crate::mapping::path::plain_letters;
 use crate::mapping::{Notation, Source};
 
 /// The kind of column that takes a field. For an array, it is that of the elements.
@@ -104,7 +105,16 @@ impl FieldUses {
 
     /// `None` if the target does not take the field.
     pub(super) fn of(&self, field: &str) -> Option<Reading> {
-        let reading = self.by_name.get(&field.to_lowercase()).copied();
+        let similar = || {
+            let mut all = self.by_name.iter();
+            let found = all.find(|(name, _)| plain_letters(name).eq(plain_letters(field)));
+            found.map(|(_, reading)| reading)
+        };
+        let reading = self
+            .by_name
+            .get(&field.to_lowercase())
+            .or_else(similar)
+            .copied();
         reading.or_else(|| self.takes_whole_row.then(Reading::in_document))
     }
 }

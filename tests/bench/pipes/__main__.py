@@ -25,13 +25,14 @@ from botocore.credentials import Credentials
 
 from bench.comparison.warm_up import RULE
 from bench.pipes import mirror
+from bench.pipes.bad_records import BadRecords
 from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe, warm_cost
 from bench.pipes.targets import FunctionTarget, ParquetTarget, PostgresTarget
 from e2e.installation import target_dir
 from harness import kinesis
 from harness.server import REGION, Server
 
-CASES = ("latency", "kcl", "shards", "memory", "mirror")
+CASES = ("latency", "kcl", "shards", "memory", "mirror", "rejections")
 SHARDS = 4
 MANY_SHARDS = 400
 PIPES = 20
@@ -70,9 +71,18 @@ def batches(count: int) -> list[str]:
 
 
 def fill(server: Server, stream: str, count: int) -> None:
+    put(server, stream, batches(count))
+
+
+def fill_with(server: Server, stream: str, documents: list[str]) -> None:
+    entries = [{"Data": base64.b64encode(it.encode()).decode(), "PartitionKey": "key"} for it in documents]
+    put(server, stream, [json.dumps(entries[start : start + PUT_MAX]) for start in range(0, len(entries), PUT_MAX)])
+
+
+def put(server: Server, stream: str, calls: list[str]) -> None:
     """An SDK would write more slowly than the readers read, so that they would get only small batches."""
     headers = {"content-type": "application/x-amz-json-1.1", "x-amz-target": "Kinesis_20131202.PutRecords"}
-    for records in batches(count):
+    for records in calls:
         body = f'{{"StreamName": "{stream}", "Records": {records}}}'.encode()
         signed = AWSRequest("POST", f"{server.endpoint}/", headers, body)
         SigV4Auth(Credentials("access", "secret"), "kinesis", REGION).add_auth(signed)
@@ -215,6 +225,11 @@ class Bench:
         ]
         return "\n".join(lines)
 
+    def rejections(self) -> str:
+        postgres, store = self.by_name["postgres"].postgres, self.by_name["parquet"].store
+        bench = BadRecords(self.server, postgres, store, functools.partial(fill_with, self.server), self.scratch)
+        return bench.report(self.chosen.rows.split(",") if self.chosen.rows else [], self.chosen.mixed)
+
 
 def main() -> int:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -222,6 +237,8 @@ def main() -> int:
     arguments.add_argument("--backlog", type=int, default=100_000, help=f"records for each of the {PIPES} pipes")
     arguments.add_argument("--cases", default=",".join(CASES), help="some of these cases")
     arguments.add_argument("--only", default="postgres,parquet,function", help="some of these targets")
+    arguments.add_argument("--mixed", type=int, default=60_000, help="records in the case `rejections`")
+    arguments.add_argument("--rows", help="some rows of the case `rejections`, such as check,constraint")
     arguments.add_argument("--retrieval", choices=["polling", "fan-out"], default="polling", help="how the KCL reads")
     arguments.add_argument(
         "--shard-rate", type=int, default=10, help="the limit of each shard of the mirror's source, in records/s"

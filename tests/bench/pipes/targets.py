@@ -73,8 +73,7 @@ class FunctionTarget:
             disable_nagle_algorithm = True
 
             def do_POST(self) -> None:
-                target.take(self.rfile.read(int(self.headers["content-length"])))
-                self.send_response_only(200)
+                self.send_response_only(target.take(self.rfile.read(int(self.headers["content-length"]))))
                 self.send_header("content-length", "0")
                 self.end_headers()
 
@@ -83,12 +82,14 @@ class FunctionTarget:
 
         self.server = ThreadingHTTPServer(("127.0.0.1", port), Handler)
 
-    def take(self, event: bytes) -> None:
+    def take(self, event: bytes) -> int:
+        """Returns the status of the response."""
         now = time.monotonic()
         with self.lock:
             self.count += event.count(b'"eventID"')
             self.called_at = now
         self.called.set()
+        return 200
 
     def clear(self) -> None:
         self.count = 0
@@ -103,3 +104,17 @@ class FunctionTarget:
     def __exit__(self, kind, error, traceback) -> None:
         self.server.shutdown()
         self.server.server_close()
+
+
+class WebhookTarget(FunctionTarget):
+    """Counts its requests, and rejects those that contain `rejected`."""
+
+    def __init__(self, rejected: bytes):
+        super().__init__()
+        self.rejected = rejected
+
+    def take(self, event: bytes) -> int:
+        if self.rejected in event:
+            return 400
+        self.count += 1
+        return 200

@@ -58,8 +58,13 @@ def until_waiting(server, pipe: str, error: str) -> None:
 
 @pytest.mark.core
 def test_a_value_that_its_type_cannot_read_costs_only_its_row(kinesis, make_stream, start_pipe, postgres) -> None:
-    postgres.query("CREATE EXTENSION IF NOT EXISTS ltree; CREATE TABLE goods (id int, path ltree, words tsvector, query tsquery)")
-    bad = [{"path": "a..b"}, {"words": "a:"}, {"query": "a &"}]
+    postgres.query("""
+        CREATE EXTENSION IF NOT EXISTS ltree; CREATE EXTENSION IF NOT EXISTS hstore;
+        CREATE TABLE goods (id int, path ltree, words tsvector, query tsquery, tags hstore, language regconfig, label text);
+        CREATE FUNCTION goods() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM new.label::ltree; RETURN new; END$$;
+        CREATE TRIGGER casts BEFORE INSERT ON goods FOR EACH ROW EXECUTE FUNCTION goods()""")
+    bad = [{"path": "a..b"}, {"path": "a" * 2_000}, {"words": "a:"}, {"query": "a &"}, {"tags": {"colour": "red"}}]
+    bad += [{"language": "klingon"}, {"label": "a..b"}]
     stream, failed = make_stream(), make_stream()
     put(kinesis, stream, {"id": 0}, *({"id": 9} | it for it in bad), {"id": 1})
     start_pipe(manifests({stream: to(postgres, "goods") | dead_letters_to(failed)}))

@@ -21,6 +21,8 @@ from harness.kinesis import client, eventually, wait_active
 from harness.server import Server
 from harness.waiting import wait_until_stable
 
+NUMBER = {"properties": {"n": {"type": "long"}}}
+
 
 @pytest.fixture(scope="module")
 def opensearch() -> Iterator[OpenSearch]:
@@ -84,6 +86,17 @@ def test_a_missing_pipeline_costs_no_document_and_an_immense_term_only_its_own(k
     eventually(lambda: numbers(opensearch, stream) == [0, 1, 3], seconds=60, what="the valid documents")
     (reason,) = eventually(lambda: reasons(kinesis, failed), what="the dead letter")
     assert "immense term" in reason
+
+
+@pytest.mark.nightly
+def test_an_index_with_date_math_takes_upserts_between_rejections(kinesis, make_stream, start_pipe, opensearch):
+    stream, failed = make_stream(), make_stream()
+    put(kinesis, stream, *({"id": it % 3, "n": "none" if it % 2 else it} for it in range(12)))
+    opensearch.request(f"_index_template/{stream}", "PUT", {"index_patterns": [f"{stream}-*"], "template": {"mappings": NUMBER}})
+    to = {"opensearch": {"url": opensearch.url, "index": f"<{stream}-{{now/y}}>", "upsert": {"key": ["id"]}}}
+    start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}}))
+    eventually(lambda: len(reasons(kinesis, failed)) == 6, seconds=60, what="the dead letters")
+    eventually(lambda: numbers(opensearch, f"{stream}-*") == [6, 8, 10], seconds=60, what="the last valid document of each key")
 
 
 @pytest.mark.nightly

@@ -80,8 +80,25 @@ def test_each_error_of_a_row_costs_only_its_record(kinesis, make_stream, start_p
             "reached maximum value",
             "ALTER TABLE {0} ALTER n SET MAXVALUE 1000",
         ),
+        (
+            "{0} (id int NOT NULL, n smallint); CREATE SEQUENCE {0}_n START 32766;"
+            "ALTER TABLE {0} ALTER n SET DEFAULT nextval('{0}_n')",
+            "smallint out of range",
+            "ALTER TABLE {0} ALTER n TYPE bigint",
+        ),
+        (
+            "{0} (id int NOT NULL, n serial UNIQUE); INSERT INTO {0} SELECT 0, generate_series(1, 999)",
+            "duplicate key",
+            "DELETE FROM {0} WHERE id = 0",
+        ),
+        (
+            "{0} (id int NOT NULL); CREATE FUNCTION {0}() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'read only'; END$$;"
+            "CREATE TRIGGER frozen BEFORE INSERT ON {0} EXECUTE FUNCTION {0}()",
+            "read only",
+            "DROP TRIGGER frozen ON {0}",
+        ),
     ],
-    ids=["partition", "sequence"],
+    ids=["partition", "sequence", "narrow-key", "sequence-behind", "statement-trigger"],
 )
 def test_a_valid_row_waits_for_its_table(kinesis, make_stream, start_pipe, postgres, name, table, error, repair):
     postgres.query(f"CREATE TABLE {table.format(name)}")
@@ -106,6 +123,76 @@ def test_a_row_without_its_partition_key_is_rejected_if_the_role_may_not_see_it(
     start_pipe(manifests({stream: {**to(postgres, table, url=url), **dead_letters_to(failed)}}))
     eventually(lambda: postgres.query(f"SELECT id FROM {table} ORDER BY id") == [(1,), (2,)], what="the valid rows")
     assert reasons(kinesis, failed) == ['no partition of relation "events" found for row']
+
+
+def test_the_text_null_waits_for_its_partition(server, kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f"CREATE TABLE {name} (id int, kind text) PARTITION BY LIST (kind)")
+    stream, failed = make_stream(), make_stream()
+    put(kinesis, stream, {"id": 1}, {"id": 2, "kind": "null"})
+    start_pipe(manifests({stream: {**to(postgres, name), **dead_letters_to(failed)}})).wait_for("is blocked at record")
+    postgres.query(f"CREATE TABLE {name}_rest PARTITION OF {name} DEFAULT")
+    eventually(lambda: postgres.query(f"SELECT id FROM {name}") == [(2,)], what="the valid row")
+    assert len(reasons(kinesis, failed)) == 1
+
+
+@pytest.mark.parametrize("attempts", [0, 2])
+def test_many_bad_rows_take_few_transactions(kinesis, make_stream, start_pipe, postgres, name, attempts):
+    """The names of the columns are those that could break the block which finds the bad rows."""
+    postgres.query(f"""
+        CREATE TABLE {name}_parents AS SELECT 1 AS id; ALTER TABLE {name}_parents ADD PRIMARY KEY (id);
+        CREATE TABLE {name} (n serial, size int CHECK (size >= 0), "it's {{read}} $1 \\" text, chunk int,
+                             parent int REFERENCES {name}_parents INITIALLY DEFERRED,
+                             transaction bigint DEFAULT txid_current())""")
+    bad = [{"size": -1}, {"size": "1400 mi"}, {"size": 1.5}, {"parent": 2}]
+    records = [{"chunk": it, "it's {read} $1 \\": "é"} | (bad[it // 2 % 4] if it % 2 else {}) for it in range(1_000)]
+    stream, failed = make_stream(), make_stream()
+    put(kinesis, stream, *records[:500])
+    put(kinesis, stream, *records[500:])
+    start_pipe(manifests({stream: to(postgres, name) | dead_letters_to(failed) | {"retry": {"attempts": attempts}}}))
+    good = [(it,) for it in range(0, 1_000, 2)]
+    eventually(lambda: postgres.query(f"SELECT chunk FROM {name} ORDER BY n") == good, what="the good rows, in order")
+    eventually(lambda: len(reasons(kinesis, failed)) == 500, what="a dead letter for each bad row")
+    assert sum("violates check constraint" in it for it in reasons(kinesis, failed)) == 125
+    assert postgres.query(f"SELECT count(DISTINCT transaction) FROM {name}")[0][0] <= 15
+
+
+def test_a_role_without_plpgsql_finds_a_bad_row(kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f"CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}; ALTER ROLE {name} SET search_path = {name}")
+    postgres.query("REVOKE USAGE ON LANGUAGE plpgsql FROM public")
+    postgres.query(f"CREATE TABLE {name}.events (id int CHECK (id <> 2)); GRANT INSERT ON {name}.events TO {name}")
+    stream, failed = make_stream(), make_stream()
+    put(kinesis, stream, {"id": 1}, {"id": 2}, {"id": 3})
+    url = postgres.url.replace("postgres@", f"{name}@")
+    try:
+        start_pipe(manifests({stream: to(postgres, "events", url=url) | dead_letters_to(failed)}))
+        eventually(lambda: postgres.query(f"SELECT id FROM {name}.events ORDER BY id") == [(1,), (3,)], what="the valid rows")
+    finally:
+        postgres.query("GRANT USAGE ON LANGUAGE plpgsql TO public")
+
+
+def test_a_batch_that_times_out_gets_smaller(kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f"""
+        CREATE TABLE {name} (n serial, id int);
+        CREATE FUNCTION {name}() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+            IF (SELECT count(*) FROM added) > 10 THEN PERFORM pg_cancel_backend(pg_backend_pid()), pg_sleep(60); END IF;
+            RETURN NULL;
+        END$$;
+        CREATE TRIGGER slow AFTER INSERT ON {name} REFERENCING NEW TABLE AS added EXECUTE FUNCTION {name}()""")
+    stream = make_stream()
+    put(kinesis, stream, *({"id": it} for it in range(40)))
+    start_pipe(manifests({stream: to(postgres, name)}))
+    eventually(lambda: postgres.query(f"SELECT id FROM {name} ORDER BY n") == [(it,) for it in range(40)], what="all rows")
+
+
+def test_an_upsert_writes_bytes_and_clears_what_was_erased(kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f'CREATE TABLE "{name}.1" (user_id int PRIMARY KEY, city text, token bytea, tokens bytea[])')
+    stream = make_stream()
+    first = {"address": {"city": "Graz"}, "token": "AQID+g==", "tokens": ["abcd"]}
+    put(kinesis, stream, {"userId": 1} | first, {"userId": 2} | first, {"userId": 1, "address": None}, {"userId": 2, "token": ""})
+    mapping = {"city": {"field": "address.city"}, "tokens": {"encoding": "Hex"}}
+    start_pipe(manifests({stream: to(postgres, f'"{name}.1"', upsert={"key": ["user_id"]}) | {"mapping": mapping}}))
+    rows = f"""SELECT user_id, city, encode(token, 'hex'), encode(tokens[1], 'hex') FROM "{name}.1" ORDER BY 1"""
+    eventually(lambda: postgres.query(rows) == [(1, None, "010203fa", "abcd"), (2, "Graz", "", "abcd")], what="the rows")
 
 
 def test_records_update_and_delete_their_keys(kinesis, make_stream, start_pipe, postgres, name):

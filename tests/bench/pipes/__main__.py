@@ -257,7 +257,7 @@ def main() -> int:
     ):
         bench = Bench(server, [PostgresTarget(postgres), ParquetTarget(store), function], chosen, Path(folder))
         parts = [getattr(bench, case)() for case in CASES if case in chosen.cases.split(",")]
-    note = "The records are JSON of about 1 KiB. The CPU time of PostgreSQL and the other servers does not count."
+    note = "By default, records are JSON of about 1 KiB, and the CPU time of PostgreSQL and the other servers does not count."
     report = "\n\n".join([note, *parts]) + "\n"
     path = target_dir() / "bench/pipes.md"
     path.parent.mkdir(exist_ok=True)

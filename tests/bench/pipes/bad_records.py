@@ -1,7 +1,7 @@
 """What bad records cost: the rate of a pipe that reads a backlog with some of them, as a share of its rate without any.
 
-The rate counts good and bad records in wall-clock time, from the first delivery until nine tenths of the good records have arrived. So
-the work of the target and of the server counts, and the start of the pipe does not.
+The rate counts good and bad records in wall-clock time, from the first delivery until nine tenths of the good records have
+arrived. So the work of the target and of the server counts, and the start of the pipe does not.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import contextlib
 import functools
 import json
 import random
+import statistics
 import sys
 import time
 from collections.abc import Callable
@@ -26,6 +27,7 @@ from harness.server import Server
 #: For each share of bad records, the share of the rate that must remain.
 AIMS = {0.01: 0.8, 0.5: 0.3}
 ATTEMPTS = 3
+ROUNDS = 3
 TABLE = "id int, country text CHECK (country <> 'xx'), price real, text text"
 UNFIT, FORBIDDEN, UNPARSED = (("id", 1.5),), (("country", "xx"),), (("price", "high"),)
 
@@ -50,7 +52,6 @@ class BadRecords:
         self.client = kinesis.client(server)
         self.services = contextlib.ExitStack()
         self.streams: dict[tuple, tuple[str, int]] = {}
-        self.baselines: dict[tuple, float] = {}
         self.rows = {
             "check": Row("PostgreSQL, a value that does not fit", UNFIT, self.table),
             "constraint": Row("PostgreSQL, a constraint", FORBIDDEN, self.table),
@@ -137,11 +138,12 @@ class BadRecords:
         with self.services:
             for row in (self.rows[name] for name in names or self.rows):
                 count = round(records * row.size)
-                if (row.open, count) not in self.baselines:
-                    # The first run warms the target up.
-                    self.baselines[row.open, count] = max(self.rate(row, 0, count) for _ in range(2))
-                baseline = self.baselines[row.open, count]
-                shares = " | ".join(f"{self.rate(row, share, count) / baseline:.0%}" for share in AIMS)
+                # The first run warms the target up. The shares take turns, so a slow moment of the machine hits all of them.
+                self.rate(row, 0, count)
+                rounds = [[self.rate(row, share, count) for share in (0, *AIMS)] for _ in range(ROUNDS)]
+                baseline, *others = (statistics.median(rates) for rates in zip(*rounds, strict=True))
+                shares = " | ".join(f"{rate / baseline:.0%}" for rate in others)
                 lines.append(f"| {row.title} | {baseline:,.0f} | {shares} |")
                 print(f"bench: {lines[-1]}", file=sys.stderr)
-        return "\n".join([*lines, "", f"{records:,} records of 240 bytes in one shard."])
+        note = f"{records:,} records of 240 bytes in one shard. Each rate is the median of {ROUNDS} runs."
+        return "\n".join([*lines, "", note])

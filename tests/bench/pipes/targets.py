@@ -112,6 +112,8 @@ class WebhookTarget(FunctionTarget):
     def __init__(self, rejected: bytes):
         super().__init__()
         self.rejected = rejected
+        # The benchmark kills the pipe in the middle of a request.
+        self.server.handle_error = lambda *_: None
 
     def take(self, event: bytes) -> int:
         if self.rejected in event:

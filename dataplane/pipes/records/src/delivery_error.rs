@@ -11,6 +11,9 @@ pub enum DeliveryError {
     /// The target cannot be reached, is overloaded, or gave no confirmation. The batch waits, and uses no attempt.
     #[error("{0}")]
     Target(String),
+    /// Like `Target`, but the batch has taken too long, so a smaller one may pass.
+    #[error("{0}")]
+    Timeout(String),
     /// Like `Target`, but the target has confirmed the first `confirmed` records of the batch.
     #[error("{reason}")]
     TargetAfter { confirmed: usize, reason: String },
@@ -43,7 +46,7 @@ pub enum DeliveryError {
 pub enum Rejection {
     /// One or more records are at fault, but the target does not say which. No record is delivered.
     Unknown(String),
-    /// The pipe itself has found that these records are at fault. No record is delivered.
+    /// These records are at fault. No record counts as delivered.
     Found(Vec<RejectedRecord>),
     /// The record at `offset` is at fault. The records before it are delivered, and those after it are not.
     From { offset: usize, reason: String },

@@ -29,4 +29,6 @@ pub use record::{
     Checkpoint, Ends, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord, is_blank,
 };
 pub use record_error::{ChangeError, RecordError, ValueProblem};
-pub use target::{Capabilities, CommitGate, Confirmation, Target, Transform, Transformed, Unit};
+pub use target::{
+    Capabilities, CommitGate, Confirmation, GateAnswer, Target, Transform, Transformed, Unit,
+};

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use crate::batch::{Batch, Source};
-use crate::delivery_error::DeliveryError;
+use crate::delivery_error::{DeliveryError, RejectedRecord};
 use crate::mapping::UnmappedSummary;
 use crate::record::{Checkpoint, UserRecord};
 use crate::record_error::RecordError;
@@ -64,8 +64,11 @@ pub enum Confirmation {
     Files,
 }
 
-/// Completes when a batch may take effect.
-pub type CommitGate = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// Decides when a batch may take effect. The target passes the records that it has rejected, and the engine answers whether the others
+/// may take effect without them. If so, the rejected records are dead letters by then, and the batch ends with its last other record.
+/// If not, the target fails with [`crate::Rejection::Found`]. Without rejected records, the answer is true.
+pub type CommitGate = Box<dyn FnOnce(Vec<RejectedRecord>) -> GateAnswer + Send>;
+pub type GateAnswer = Pin<Box<dyn Future<Output = bool> + Send>>;
 
 /// A destination of records.
 #[async_trait]
@@ -99,7 +102,7 @@ pub trait Target: Debug + Send + Sync {
 
     /// Like [`Self::send`], but the batch takes effect only after `gate`. A target with transactions does its other work meanwhile.
     async fn send_gated(&self, batch: &Batch<'_>, gate: CommitGate) -> Result<(), DeliveryError> {
-        gate.await;
+        gate(Vec::new()).await;
         self.send(batch).await
     }
 
@@ -113,7 +116,7 @@ pub trait Target: Debug + Send + Sync {
     /// [`crate::Origin::Resumed`], the pipe has passed its records, and a duplicate key is [`DeliveryError::Superseded`].
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError>;
 
-    /// The fields of delivered records that had no column so far.
+    /// The fields of delivered records that had no column so far, and the columns that have stopped getting values.
     fn unmapped(&self) -> Option<UnmappedSummary> {
         None
     }

@@ -26,6 +26,7 @@ use anabranch_pipes_records::{
 use async_trait::async_trait;
 use base64_simd::STANDARD;
 use jiff::civil::DateTime;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::Instant;
 
@@ -48,6 +49,12 @@ const ACTION_BYTES: usize = 200;
 const ID_BYTES_MAX: usize = 512;
 /// How often a batch is sent with ever higher versions, before the engine reports the conflict.
 const CONFLICTS_MAX: usize = 5;
+/// What the name of an index needs escaped in a URL.
+const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
 
 #[derive(Debug)]
 pub struct OpenSearchTarget {
@@ -61,6 +68,8 @@ pub struct OpenSearchTarget {
     tombstones: Option<Tombstones>,
     /// Set for a pipe with a zero-based lease. No document of a pipe with `upsert` or `indexDate` has a short ID.
     short_ids: Option<ShortIds>,
+    /// Whether `retry` has a limit, so that a rejected record does not block its shard for good.
+    has_retry_limit: bool,
 }
 
 /// `upsert` of the manifest, with the parsed paths of its key.
@@ -117,6 +126,7 @@ impl OpenSearchTarget {
             versions: Versions::new(store, &pipe.name, states),
             tombstones: deletes.then(|| Tombstones::new(&endpoint)),
             endpoint,
+            has_retry_limit: pipe.retry.attempts_max.is_some() || pipe.retry.age_max.is_some(),
             dated_index: date
                 .map(|date| DatedIndex::new(&settings.index, date))
                 .transpose()?,
@@ -248,7 +258,14 @@ impl OpenSearchTarget {
             let send_by = version.lease_confirmed + send_timeout;
             let results = self.bulk(body, operations.len(), Some(send_by)).await?;
             if !results.contains(&Err(DeliveryError::Superseded)) {
-                return outcome(operations, results);
+                let rejected = only_rejections(&results).filter(|_| self.has_retry_limit);
+                return match (outcome(operations, results), rejected) {
+                    // Sending the other records again in their order is harmless, and costs one request for all rejections.
+                    (Err(DeliveryError::Record(Rejection::From { .. })), Some(rejected)) => {
+                        Err(DeliveryError::Record(Rejection::Found(rejected)))
+                    }
+                    (outcome, _) => outcome,
+                };
             }
             self.versions.forget(batch.shard_key).await;
         }
@@ -329,7 +346,10 @@ fn endpoint(
     let base = settings.url.trim_end_matches('/');
     let url = match settings.index_date {
         Some(_) => format!("{base}/_bulk"),
-        None => format!("{base}/{}/_bulk", settings.index),
+        None => format!(
+            "{base}/{}/_bulk",
+            utf8_percent_encode(&settings.index, PATH_SEGMENT)
+        ),
     };
     let endpoint = connector.endpoint(&url, &settings.headers, settings.tls.as_ref())?;
 
@@ -471,6 +491,22 @@ fn body(
     body
 }
 
+/// The rejected operations. `None` if another one has failed too.
+fn only_rejections(results: &[Result<(), DeliveryError>]) -> Option<Vec<RejectedRecord>> {
+    let mut rejected = Vec::new();
+    for (offset, result) in results.iter().enumerate() {
+        match result {
+            Ok(()) => {}
+            Err(DeliveryError::Record(rejection)) => rejected.push(RejectedRecord {
+                offset,
+                reason: rejection.reason().to_owned(),
+            }),
+            Err(_) => return None,
+        }
+    }
+    Some(rejected)
+}
+
 /// Combines the results of the operations. Records after the first failure count as delivered only if no retry of an earlier record
 /// can overwrite them.
 fn outcome(
@@ -503,6 +539,11 @@ fn outcome(
                         reason,
                     },
                 });
+            }
+            // The error must not count against the earlier record at which the batch continues.
+            Err(DeliveryError::Unexplained { .. }) if !rejected.is_empty() => {
+                let RejectedRecord { offset, reason } = rejected.swap_remove(0);
+                return Err(DeliveryError::Record(Rejection::From { offset, reason }));
             }
             Err(DeliveryError::Held { reason, .. }) => {
                 return Err(after(confirmed, DeliveryError::Target(reason)));

@@ -5,12 +5,17 @@
 //! records, and a database that has lost transactions is noticed. A database loses its last transactions first, so a shard
 //! whose row is there has all that came before. The first transaction of a shard has no such row, and checks all others.
 
+mod errors;
 mod event_fields;
+mod search;
 mod table;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::future::ready;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_crds::DesiredPipe;
@@ -18,22 +23,22 @@ use anabranch_crds::pipe::{self, Mapping};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, Checkpoint, CommitGate, Confirmation, DeliveryError, Origin, Prepared,
-    RecordError, RejectedRecord, Rejection, Target, UserRecord,
+    Batch, Capabilities, Checkpoint, CommitGate, Confirmation, DeliveryError, GateAnswer, Origin,
+    Prepared, RecordError, RejectedRecord, Rejection, Target, UserRecord,
 };
 use anabranch_wire::versioned_json::Unreadable;
 use async_trait::async_trait;
-use futures_util::future::{FutureExt as _, Shared, join_all};
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
-use tokio_postgres::error::{DbError, SqlState};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
+use self::errors::{Circumstances, no_room};
+use self::search::{Outcome, Search};
 use self::table::{Row, Statement, Table, TableColumn};
-use crate::connection::{
-    Connector, PostgresPool, has_no_room, is_row_error, postgres_failure, quote_table,
-};
+use crate::connection::{Connector, PostgresPool, postgres_failure, quote_table};
 use crate::upsert::Upsert;
 
 const WRITE_TIMEOUT: Duration = Duration::from_mins(2);
@@ -85,6 +90,8 @@ pub struct PostgresTarget {
     /// The last position that was written or read, by shard.
     positions: Mutex<HashMap<String, String>>,
     unmapped: UnmappedFields,
+    /// Whether the last batch had a bad row. The next one then begins with the [`Search`].
+    expects_bad_rows: AtomicBool,
 }
 
 /// The table as it was last read.
@@ -95,16 +102,21 @@ struct KnownTable {
     asked: Instant,
 }
 
-/// How a transaction with rows ends.
+/// What one transaction writes.
 #[derive(Clone, Copy)]
-enum Ending<'a> {
-    /// The transaction commits after `gate`, with the position `end` of the shard.
-    Commit {
-        end: &'a str,
-        gate: &'a Shared<CommitGate>,
-    },
-    /// The transaction is rolled back, and its fields without a column are counted.
-    Preview,
+struct Transaction<'a> {
+    table: &'a Table,
+    rows: &'a [&'a Row],
+    shard_key: &'a str,
+    /// The new position of the shard. A preview has none.
+    end: Option<&'a str>,
+    circumstances: Circumstances,
+}
+
+impl Transaction<'_> {
+    fn classify(&self, error: &Error) -> DeliveryError {
+        self.circumstances.classify(error, self.rows)
+    }
 }
 
 impl PostgresTarget {
@@ -143,6 +155,7 @@ impl PostgresTarget {
             }),
             positions: Mutex::default(),
             unmapped: UnmappedFields::default(),
+            expects_bad_rows: AtomicBool::new(false),
         })
     }
 
@@ -204,99 +217,159 @@ impl PostgresTarget {
         Ok(rows)
     }
 
-    /// Writes a batch in one transaction. After a rollback, returns a sentence about what would have happened.
+    /// Writes a batch in one transaction, which commits after `gate`. Without a gate, rolls it back, and returns a sentence about
+    /// what would have happened.
     async fn write(
         &self,
         client: &Client,
         batch: &Batch<'_>,
-        ending: Ending<'_>,
+        gate: Option<CommitGate>,
     ) -> Result<String, DeliveryError> {
         let table = self.table_for(client, batch).await?;
-        let rows = self.rows(&table, batch)?;
-        let rows: Vec<&Row> = rows.iter().map(AsRef::as_ref).collect();
-        let statements = table.statements(&rows);
-
-        self.begin(client, batch, &statements, ending).await?;
-        if let Ending::Commit { gate, .. } = ending
-            && timeout(GATE_WAIT_MAX, gate.clone()).await.is_err()
-        {
-            let undone = client.batch_execute("ROLLBACK").await;
-            undone.map_err(|error| postgres_failure(&error))?;
-            gate.clone().await;
-            self.begin(client, batch, &statements, ending).await?;
-        }
-        let last = match ending {
-            Ending::Commit { .. } => "COMMIT",
-            Ending::Preview => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
+        let owned = self.rows(&table, batch)?;
+        let rows: Vec<&Row> = owned.iter().map(AsRef::as_ref).collect();
+        let batch_end = batch.end().map(|end| end.to_string());
+        let whole = Transaction {
+            table: &table,
+            rows: &rows,
+            shard_key: batch.shard_key,
+            end: batch_end.as_deref().filter(|_| gate.is_some()),
+            circumstances: Circumstances {
+                has_on_failure: self.has_on_failure,
+                is_repeated: batch.origin == Origin::Resumed,
+            },
         };
-        // If the response is lost, the next attempt finds another position than it expects. Deferred constraints fail here.
-        client
-            .batch_execute(last)
-            .await
-            .map_err(|error| self.row_failure(&error, batch))?;
-
-        for row in &rows {
-            self.unmapped.count(&row.unmapped);
-        }
-        let Ending::Commit { end, .. } = ending else {
+        let rejected = self.write_valid_rows(client, whole).await?;
+        let is_kept = |offset: &usize| {
+            rejected
+                .binary_search_by_key(offset, |it| it.offset)
+                .is_err()
+        };
+        let offsets: Vec<usize> = (0..rows.len()).filter(is_kept).collect();
+        let (Some(gate), Some(&last)) = (gate, offsets.last()) else {
+            if !rejected.is_empty() {
+                return Err(DeliveryError::Record(Rejection::Found(rejected)));
+            }
+            let undone = client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK");
+            undone.await.map_err(|error| whole.classify(&error))?;
             return Ok(table.describe(&rows));
         };
+
+        let end = batch.records[last].checkpoint().to_string();
+        let kept_rows: Vec<&Row> = offsets.iter().map(|offset| rows[*offset]).collect();
+        let kept = Transaction {
+            rows: &kept_rows,
+            end: Some(&end),
+            ..whole
+        };
+        if kept.end != whole.end {
+            let parameters = [
+                text(&self.pipe),
+                text(&batch.shard_key),
+                text(&end),
+                text(&batch_end),
+            ];
+            let moved = client.execute_typed(NEXT_POSITION, &parameters).await;
+            moved.map_err(|error| positions_failure(&error))?;
+        }
+        if !self.pass(client, kept, gate(rejected.clone())).await? {
+            return Err(DeliveryError::Record(Rejection::Found(rejected)));
+        }
+        // If the response is lost, the next attempt finds another position than it expects.
+        if let Err(error) = client.batch_execute("COMMIT").await {
+            // Deferred constraints fail here. The search checks them at once.
+            let failure = kept.classify(&error);
+            let is_rejection = matches!(failure, DeliveryError::Record(_));
+            self.expects_bad_rows.store(is_rejection, Relaxed);
+            return Err(failure);
+        }
+
+        for row in &kept_rows {
+            table.count(row, &self.unmapped);
+        }
         self.positions
             .lock()
-            .insert(batch.shard_key.to_owned(), end.to_owned());
+            .insert(batch.shard_key.to_owned(), end);
         Ok(String::new())
     }
 
-    /// Executes all of a transaction but its end.
+    /// Waits for the answer of the gate. If that is true, the transaction is open and has its rows.
+    async fn pass(
+        &self,
+        client: &Client,
+        transaction: Transaction<'_>,
+        mut answer: GateAnswer,
+    ) -> Result<bool, DeliveryError> {
+        if let Ok(may_commit) = timeout(GATE_WAIT_MAX, &mut answer).await {
+            return Ok(may_commit);
+        }
+        roll_back(client).await?;
+        if !answer.await {
+            return Ok(false);
+        }
+        self.begin(client, transaction).await?;
+        execute(client, transaction).await.map(|()| true)
+    }
+
+    /// Begins the transaction, and writes its rows. Returns those that the database has rejected, if the search can tell.
+    async fn write_valid_rows(
+        &self,
+        client: &Client,
+        transaction: Transaction<'_>,
+    ) -> Result<Vec<RejectedRecord>, DeliveryError> {
+        let new_search = || Search::new(transaction.table, transaction.rows);
+        self.begin(client, transaction).await?;
+        let mut first_failure = None;
+        let expected = self.expects_bad_rows.load(Relaxed).then(new_search);
+        let search = if let Some(search) = expected.flatten() {
+            search
+        } else {
+            let Err(failure) = execute(client, transaction).await else {
+                return Ok(Vec::new());
+            };
+            // A value that its type cannot parse can have any code.
+            let may_be_row = matches!(
+                failure,
+                DeliveryError::Record(Rejection::Unknown(_) | Rejection::Found(_))
+                    | DeliveryError::Unexplained { .. }
+                    | DeliveryError::Configuration(_)
+            );
+            let Some(search) = may_be_row.then(new_search).flatten() else {
+                return Err(failure);
+            };
+            first_failure = Some(failure);
+            roll_back(client).await?;
+            self.begin(client, transaction).await?;
+            search
+        };
+
+        let outcome = search.run(client).await;
+        let has_found = matches!(&outcome, Ok(Outcome::Rejected(rows)) if !rows.is_empty());
+        self.expects_bad_rows
+            .store(has_found && transaction.end.is_some(), Relaxed);
+        match outcome {
+            Ok(Outcome::Rejected(rejected)) => Ok(rejected),
+            Ok(Outcome::NoRoom(reason)) => Err(no_room(reason, transaction.rows)),
+            Err(error) => {
+                // An error without a context is not from within the block: the role may not use PL/pgSQL.
+                let has_not_run = error.as_db_error().is_some_and(|it| it.where_().is_none());
+                let failure = first_failure.filter(|_| has_not_run);
+                Err(failure.unwrap_or_else(|| transaction.classify(&error)))
+            }
+        }
+    }
+
+    /// Begins a transaction, and moves the position.
     async fn begin(
         &self,
         client: &Client,
-        batch: &Batch<'_>,
-        statements: &[Statement],
-        ending: Ending<'_>,
+        transaction: Transaction<'_>,
     ) -> Result<(), DeliveryError> {
         let begun = client.batch_execute(BEGIN).await;
         begun.map_err(|error| postgres_failure(&error))?;
-        if let Ending::Commit { end, .. } = ending {
-            self.move_position(client, batch.shard_key, end).await?;
-        }
-        execute(client, statements, |error| self.row_failure(error, batch)).await
-    }
-
-    /// Classifies the error of a statement with rows.
-    fn row_failure(&self, error: &Error, batch: &Batch<'_>) -> DeliveryError {
-        let Some(reason) = error.as_db_error() else {
-            return postgres_failure(error);
-        };
-        let message = match reason.detail() {
-            Some(detail) => format!("{}: {detail}", reason.message()),
-            None => reason.message().to_owned(),
-        };
-        // A value for an identity column is a wrong configuration, but a pipe with `onFailure` dead-letters the record and continues.
-        let is_dead_letter = *reason.code() == SqlState::GENERATED_ALWAYS && self.has_on_failure;
-        let is_duplicate =
-            [SqlState::UNIQUE_VIOLATION, SqlState::EXCLUSION_VIOLATION].contains(reason.code());
-        if is_duplicate && batch.origin == Origin::Resumed {
-            // Only a preview has such a batch.
-            DeliveryError::Superseded
-        } else if *reason.code() == SqlState::CARDINALITY_VIOLATION {
-            // Two spellings of one key, such as a UUID in upper and lower case. Smaller batches separate them.
-            DeliveryError::Record(Rejection::TooLarge(message))
-        } else if has_no_room(error) {
-            // Bisecting finds the record that has to wait, and uses no attempt.
-            match batch.records {
-                [_] => DeliveryError::Held {
-                    confirmed: 0,
-                    reason: message,
-                },
-                _ => DeliveryError::Record(Rejection::TooLarge(message)),
-            }
-        } else if is_row_error(error) || is_dead_letter {
-            DeliveryError::rejected(message)
-        } else if concerns_every_row(reason) {
-            postgres_failure(error)
-        } else {
-            postgres_failure(error).unexplained()
+        match transaction.end {
+            Some(end) => self.move_position(client, transaction.shard_key, end).await,
+            None => Ok(()),
         }
     }
 
@@ -422,23 +495,20 @@ impl Target for PostgresTarget {
     }
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        self.send_gated(batch, Box::pin(async {})).await
+        let open: CommitGate = Box::new(|rejected| Box::pin(ready(rejected.is_empty())));
+        self.send_gated(batch, open).await
     }
 
     async fn send_gated(&self, batch: &Batch<'_>, gate: CommitGate) -> Result<(), DeliveryError> {
-        let Some(end) = batch.end().map(|end| end.to_string()) else {
+        if batch.records.is_empty() {
             return Ok(());
-        };
-        let ending = Ending::Commit {
-            end: &end,
-            gate: &gate.shared(),
-        };
-        let write = async |client: &mut Client| self.write(client, batch, ending).await;
+        }
+        let write = async move |client: &mut Client| self.write(client, batch, Some(gate)).await;
         self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        let write = async |client: &mut Client| self.write(client, batch, Ending::Preview).await;
+        let write = async |client: &mut Client| self.write(client, batch, None).await;
         self.pool.with(WRITE_TIMEOUT, write).await
     }
 
@@ -473,11 +543,14 @@ async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, Deliv
     .map_err(|error| postgres_failure(&error))
 }
 
-async fn execute(
-    client: &Client,
-    statements: &[Statement],
-    classify: impl Fn(&Error) -> DeliveryError,
-) -> Result<(), DeliveryError> {
+async fn roll_back(client: &Client) -> Result<(), DeliveryError> {
+    let undone = client.batch_execute("ROLLBACK").await;
+    undone.map_err(|error| postgres_failure(&error))
+}
+
+/// Writes the rows in as few statements as possible.
+async fn execute(client: &Client, transaction: Transaction<'_>) -> Result<(), DeliveryError> {
+    let statements = transaction.table.statements(transaction.rows);
     for statements in statements.chunks(PIPELINE_MAX) {
         let running: Vec<_> = statements
             .iter()
@@ -485,7 +558,7 @@ async fn execute(
             .collect();
         // After the first error, the others only say that the transaction is aborted.
         for (statement, result) in statements.iter().zip(join_all(running).await) {
-            let found = result.map_err(|error| classify(&error))?;
+            let found = result.map_err(|error| transaction.classify(&error))?;
             if found < statement.row_count as u64
                 && let Some(error) = &statement.if_missing
             {
@@ -504,23 +577,6 @@ async fn execute_one(client: &Client, statement: &Statement) -> Result<u64, Erro
 
 fn text<T: ToSql + Sync>(value: &T) -> (&(dyn ToSql + Sync), Type) {
     (value, Type::TEXT)
-}
-
-/// Whether the code stands for the state of the server or for the definition of the table. A trigger can raise any code, and a policy
-/// of row security can deny one row or all.
-fn concerns_every_row(reason: &DbError) -> bool {
-    // A connection, a standby, a conflict, resources, a lock, a shutdown, the disk, and a foreign server.
-    const OUTAGES: [&str; 12] = [
-        "08", "25", "40", "53", "55", "57", "58", "72", "F0", "HV", "XX001", "XX002",
-    ];
-    // An unsupported feature, the role, the database, the schema, and the table with its columns and permissions.
-    const SETTINGS: [&str; 5] = ["0A", "28", "3D", "3F", "42"];
-    let code = reason.code().code();
-    let mut classes = OUTAGES.iter().chain(&SETTINGS);
-    !matches!(
-        reason.routine(),
-        Some("exec_stmt_raise" | "ExecWithCheckOptions")
-    ) && classes.any(|class| code.starts_with(class))
 }
 
 fn positions_failure(error: &Error) -> DeliveryError {

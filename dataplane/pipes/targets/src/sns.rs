@@ -157,9 +157,12 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
     }
 
     let reason = format!("{}: {}", error.code, without_signed_request(&error.message));
-    let text = error.message.to_lowercase();
     // One code serves for all parameters, and only the text says which is meant.
-    let is_about_message = text.contains("message") && !text.contains("topic");
+    // Its beginning names the parameter, and the rest may quote a value.
+    let text = error.message.trim_start_matches("Invalid parameter: ");
+    let is_about_message = ["Message ", "Empty message"]
+        .iter()
+        .any(|start| text.starts_with(start));
     Err(match error.code.as_str() {
         "InvalidParameter" | "InvalidParameterValue" | "ParameterValueInvalid"
             if is_about_message =>
@@ -210,6 +213,20 @@ mod tests {
         ));
         assert!(matches!(
             error("InvalidParameter", "Invalid parameter: Subject"),
+            DeliveryError::Unexplained { .. }
+        ));
+        assert!(matches!(
+            error(
+                "InvalidParameter",
+                "Invalid parameter: Message Reason: 'topic'"
+            ),
+            DeliveryError::Record(_)
+        ));
+        assert!(matches!(
+            error(
+                "InvalidParameter",
+                "Invalid parameter: Subject Reason: 'message'"
+            ),
             DeliveryError::Unexplained { .. }
         ));
         assert!(matches!(

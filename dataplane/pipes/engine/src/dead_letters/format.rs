@@ -3,11 +3,12 @@
 use anabranch_client::rfc3339;
 use anabranch_pipe_api::dead_letters::{id_from_parts, letter_id};
 use anabranch_pipe_api::failure_record::{self, FailureRecord, Fragment};
+use anabranch_pipes_records::json::write_string;
 use anabranch_pipes_records::{Batch, UserRecord};
 use anabranch_pipes_targets::{function_arn, kinesis_event};
 use anabranch_wire::{Text, Timestamp};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::model::retry::{FailureCondition, Verdict};
 
@@ -84,15 +85,13 @@ struct Numbering(u32, u32, u32);
 /// Encodes a failure record as one document. If that is larger than `bytes_max`, returns several documents that each have a fragment
 /// of the payload.
 pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) -> Vec<String> {
-    let mut document = failure_record(batch, failure);
+    let members = members(batch, failure);
     let payload = String::from_utf8(kinesis_event(batch)).expect("JSON");
-    document["payload"] = payload.as_str().into();
-    let whole = document.to_string();
+    let whole = format!(r#"{{{members},"payload":{}}}"#, quoted(&payload));
     if whole.len() <= bytes_max {
         return vec![whole];
     }
 
-    document["payload"] = Value::Null;
     let id = format!("{:016x}", fastrand::u64(..));
     let mut texts = Vec::new();
     let mut rest = payload.as_str();
@@ -103,55 +102,68 @@ pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) 
     }
 
     let fragments = texts.iter().enumerate().map(|(index, text)| {
-        document["payloadFragment"] = json!(Fragment {
+        let fragment = json!(Fragment {
             id: id.clone(),
             index,
             count: texts.len(),
             text: (*text).to_owned(),
         });
-        document.to_string()
+        format!(r#"{{{members},"payload":null,"payloadFragment":{fragment}}}"#)
     });
     fragments.collect()
 }
 
-fn failure_record(batch: &Batch<'_>, failure: Failure<'_>) -> Value {
-    let source = batch.source;
+/// The members of a failure record except for its payload. A `serde_json::Value` would cost more than the delivery of the record.
+fn members(batch: &Batch<'_>, failure: Failure<'_>) -> String {
     let verdict = failure.verdict;
     let arrival = |record: Option<&UserRecord>| {
         let arrival = record.and_then(|record| record.approximate_arrival_timestamp);
-        arrival.map(rfc3339)
+        arrival.map_or_else(|| "null".to_owned(), |time| quoted(&rfc3339(time)))
     };
     let first = batch.records.first().map(UserRecord::id);
     let has_failed = verdict.rejections > 0 && !verdict.is_partial;
-    json!({
-            "requestContext": {
-                "requestId": format!("{}-{}", batch.shard, first.unwrap_or_default()),
-                "functionArn": function_arn(source),
-                "condition": format!("{:?}", failure.reason),
-                "approximateInvokeCount": verdict.rejections,
-            },
-            "responseContext": {
-                "statusCode": 200,
-                "executedVersion": "$LATEST",
-                "functionError": has_failed.then_some("Unhandled"),
-                "errorMessage": verdict.reason.chars().take(REASON_CHARS_MAX).collect::<String>(),
-            },
-            "version": "1.0",
-            "timestamp": rfc3339(Timestamp(failure.time)),
-            "KinesisBatchInfo": {
-                "shardId": batch.shard,
-                "startSequenceNumber": batch.first_sequence_number(),
-                "endSequenceNumber": batch.last_sequence_number(),
-                "approximateArrivalOfFirstRecord": arrival(batch.records.first()),
-                "approximateArrivalOfLastRecord": arrival(batch.records.last()),
-                "batchSize": batch.records.len(),
-                "streamArn": source.stream_arn,
-            },
-            "anabranch": Extension {
-                stage: failure.stage,
-    parts: batch.records.iter().map(|record| Numbering(record.part, record.piece, record.kept_before)).collect(),
-            },
-        })
+    let mut reason = verdict.reason.clone();
+    if reason.len() > REASON_CHARS_MAX {
+        reason = reason.chars().take(REASON_CHARS_MAX).collect();
+    }
+    let parts = batch.records.iter();
+    let extension = Extension {
+        stage: failure.stage,
+        parts: parts
+            .map(|record| Numbering(record.part, record.piece, record.kept_before))
+            .collect(),
+    };
+    format!(
+        concat!(
+            r#""requestContext":{{"requestId":{id},"functionArn":{function},"condition":"{condition:?}","approximateInvokeCount":{count}}},"#,
+            r#""responseContext":{{"statusCode":200,"executedVersion":"$LATEST","functionError":{error},"errorMessage":{reason}}},"#,
+            r#""version":"1.0","timestamp":"{time}","#,
+            r#""KinesisBatchInfo":{{"shardId":{shard},"startSequenceNumber":{start},"endSequenceNumber":{end},"#,
+            r#""approximateArrivalOfFirstRecord":{first_arrival},"approximateArrivalOfLastRecord":{last_arrival},"#,
+            r#""batchSize":{size},"streamArn":{stream}}},"anabranch":{extension}"#,
+        ),
+        id = quoted(&format!("{}-{}", batch.shard, first.unwrap_or_default())),
+        function = quoted(&function_arn(batch.source)),
+        condition = failure.reason,
+        count = verdict.rejections,
+        error = if has_failed { r#""Unhandled""# } else { "null" },
+        reason = quoted(&reason),
+        time = rfc3339(Timestamp(failure.time)),
+        shard = quoted(batch.shard),
+        start = quoted(batch.first_sequence_number()),
+        end = quoted(batch.last_sequence_number()),
+        first_arrival = arrival(batch.records.first()),
+        last_arrival = arrival(batch.records.last()),
+        size = batch.records.len(),
+        stream = quoted(&batch.source.stream_arn),
+        extension = serde_json::to_string(&extension).expect("numbers and booleans"),
+    )
+}
+
+fn quoted(text: &str) -> String {
+    let mut json = Vec::with_capacity(text.len() + 2);
+    write_string(text, &mut json);
+    String::from_utf8(json).expect("escaping keeps UTF-8")
 }
 
 impl From<FailureRecord> for DeadLetter {

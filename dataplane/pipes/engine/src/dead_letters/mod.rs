@@ -15,6 +15,7 @@ use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
 use anabranch_pipes_records::{Batch, DeliveryError};
 use anabranch_pipes_targets::Environment;
 use async_trait::async_trait;
+use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 
@@ -29,10 +30,34 @@ const SHARD_PREFIX: &str = "shardId-";
 pub(crate) type Letters = BoxStream<'static, Result<DeadLetter, String>>;
 pub(crate) type LetterIds = BoxStream<'static, Result<String, String>>;
 
+/// The most letters for one call of [`DeadLetters::put_some`], which is the limit of `PutRecords`.
+pub(crate) const LETTERS_MAX: usize = 500;
+/// The most letters that are written at the same time, each with a request of its own.
+const REQUESTS_MAX: usize = 64;
+
+/// A dead letter to be written.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NewLetter<'a> {
+    pub batch: Batch<'a>,
+    pub failure: Failure<'a>,
+}
+
 #[async_trait]
 pub(crate) trait DeadLetters: Debug + Send + Sync {
     /// Writes the failure record of a batch.
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError>;
+
+    /// Tries to write one or more of the first letters, and returns the result of each of those.
+    async fn put_some(
+        &self,
+        letters: &[NewLetter<'_>],
+    ) -> Result<Vec<Result<(), DeliveryError>>, DeliveryError> {
+        let mut puts = Vec::new();
+        for letter in letters.iter().take(REQUESTS_MAX) {
+            puts.push(self.put(&letter.batch, letter.failure));
+        }
+        Ok(join_all(puts).await)
+    }
 
     /// The dead letters that a pipe has written within a time, in milliseconds since 1970.
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters;

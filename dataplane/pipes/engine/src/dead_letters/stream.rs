@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{
-    Kinesis, Operation, Position, ReadOptions, StreamEvent, StreamReader, list_shards,
+    CallError, Kinesis, Operation, Position, ReadOptions, StreamEvent, StreamReader, list_shards,
 };
 use anabranch_pipe_api::dead_letters::{DISCARDS_TOKEN, LetterPage, ListDeadLettersInput};
 use anabranch_pipes_records::{Batch, DeliveryError, shorten};
-use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record};
+use anabranch_wire::shapes::{
+    PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsRequestEntry, Record,
+};
 use anabranch_wire::{Action, Blob, ErrorKind, Text, Timestamp};
 use async_trait::async_trait;
 use futures_util::stream::{BoxStream, iter, once, try_unfold};
@@ -21,7 +23,7 @@ use tracing::warn;
 
 use super::encryption::encrypt_like;
 use super::format::{DeadLetter, Failure, Reader, encode};
-use super::{DeadLetters, LetterIds, Letters, SHARD_PREFIX};
+use super::{DeadLetters, LetterIds, Letters, NewLetter, SHARD_PREFIX};
 
 /// The largest record that every stream takes, less its partition key.
 const RECORD_BYTES_MAX: usize = (1 << 20) - 256;
@@ -57,49 +59,107 @@ impl FailureStream {
                 }
             })
     }
+
+    /// Writes one letter, whose fragments can be more than a shard takes in a second.
+    async fn put_alone(&self, letter: &NewLetter<'_>, is_encrypted: bool) -> Result<(), CallError> {
+        for document in encode(&letter.batch, letter.failure, RECORD_BYTES_MAX) {
+            let input = PutRecordInput {
+                stream_name: Some(self.name.clone()),
+                data: Blob::from(document.into_bytes()),
+                partition_key: Some(Text::from(letter.batch.shard)),
+                // A gateway that has not learnt of the encryption rejects the put, and the engine repeats it.
+                requires_encryption: is_encrypted.then_some(true),
+                ..PutRecordInput::default()
+            };
+            let _: PutRecordOutput = self.kinesis.call(Action::PutRecord, &input).await?;
+        }
+        Ok(())
+    }
+
+    /// `reason` is why the records are dead-lettered.
+    fn failure(&self, error: &CallError, reason: &str) -> DeliveryError {
+        let message = format!("onFailure.stream {}: {error}", self.name);
+        match error.kind() {
+            Some(ErrorKind::ResourceNotFoundException) if !reason.is_empty() => {
+                let reason = shorten(reason.as_bytes());
+                DeliveryError::Configuration(format!(
+                    "{message} (the records failed with: {reason})"
+                ))
+            }
+            Some(ErrorKind::ResourceNotFoundException) => DeliveryError::Configuration(message),
+            // `PutRecord` has no message for a full disk.
+            Some(ErrorKind::InternalFailure) => {
+                DeliveryError::Target(format!("{message}: see `anabranch status {}`", self.name))
+            }
+            _ => DeliveryError::Target(message),
+        }
+    }
+}
+
+/// The entries of one `PutRecords` for the first letters. They end before a letter that needs fragments.
+fn first_entries(letters: &[NewLetter<'_>]) -> Vec<PutRecordsRequestEntry> {
+    let mut entries = Vec::new();
+    let mut bytes = 0;
+    for letter in letters {
+        let documents = encode(&letter.batch, letter.failure, RECORD_BYTES_MAX);
+        let Ok([document]) = <[String; 1]>::try_from(documents) else {
+            break;
+        };
+        bytes += document.len();
+        entries.push(PutRecordsRequestEntry {
+            partition_key: Some(Text::from(letter.batch.shard)),
+            data: Blob::from(document.into_bytes()),
+            ..PutRecordsRequestEntry::default()
+        });
+        if bytes > RECORD_BYTES_MAX {
+            break;
+        }
+    }
+    entries
 }
 
 #[async_trait]
 impl DeadLetters for FailureStream {
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
-        let has_encrypted = batch.records.iter().any(|record| record.is_encrypted);
-        let is_encrypted = has_encrypted && self.encrypt().await?;
-        let reason = &failure.verdict.reason;
-        for document in encode(batch, failure, RECORD_BYTES_MAX) {
-            let input = PutRecordInput {
-                stream_name: Some(self.name.clone()),
-                data: Blob::from(document.into_bytes()),
-                partition_key: Some(Text::from(batch.shard)),
-                // A gateway that has not learnt of the encryption rejects the put, and the engine repeats it.
-                requires_encryption: is_encrypted.then_some(true),
-                ..PutRecordInput::default()
-            };
-            let _: PutRecordOutput =
-                self.kinesis
-                    .call(Action::PutRecord, &input)
-                    .await
-                    .map_err(|error| {
-                        let message = format!("onFailure.stream {}: {error}", self.name);
-                        match error.kind() {
-                            Some(ErrorKind::ResourceNotFoundException) if !reason.is_empty() => {
-                                let reason = shorten(reason.as_bytes());
-                                DeliveryError::Configuration(format!(
-                                    "{message} (the records failed with: {reason})"
-                                ))
-                            }
-                            Some(ErrorKind::ResourceNotFoundException) => {
-                                DeliveryError::Configuration(message)
-                            }
-                            // `PutRecord` has no message for a full disk.
-                            Some(ErrorKind::InternalFailure) => DeliveryError::Target(format!(
-                                "{message}: see `anabranch status {}`",
-                                self.name
-                            )),
-                            _ => DeliveryError::Target(message),
-                        }
-                    })?;
+        let letters = [NewLetter {
+            batch: *batch,
+            failure,
+        }];
+        self.put_some(&letters).await?.into_iter().collect()
+    }
+
+    async fn put_some(
+        &self,
+        letters: &[NewLetter<'_>],
+    ) -> Result<Vec<Result<(), DeliveryError>>, DeliveryError> {
+        let has_encrypted =
+            |letter: &NewLetter<'_>| letter.batch.records.iter().any(|it| it.is_encrypted);
+        let is_encrypted = letters.iter().any(has_encrypted) && self.encrypt().await?;
+        let failure = |error| self.failure(&error, &letters[0].failure.verdict.reason);
+        let records = first_entries(letters);
+        if records.len() <= 1 {
+            let put = self.put_alone(&letters[0], is_encrypted).await;
+            return Ok(vec![put.map_err(failure)]);
         }
-        Ok(())
+
+        let input = PutRecordsInput {
+            stream_name: Some(self.name.clone()),
+            records,
+            requires_encryption: is_encrypted.then_some(true),
+            ..PutRecordsInput::default()
+        };
+        let (output, _) = self.kinesis.put_records(&input).await.map_err(failure)?;
+        let results = output.records.iter().map(|result| {
+            if result.error_code.is_none() && result.sequence_number.is_some() {
+                return Ok(());
+            }
+            let message = result.error_message.as_deref().unwrap_or("not written");
+            Err(DeliveryError::Target(format!(
+                "onFailure.stream {}: {message}",
+                self.name
+            )))
+        });
+        Ok(results.collect())
     }
 
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters {

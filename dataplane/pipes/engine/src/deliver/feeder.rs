@@ -7,10 +7,11 @@ use anabranch_wire::Text;
 use tokio_util::sync::CancellationToken;
 
 use crate::dead_letters::Stage;
+use crate::deliver::holder::{Checked, Fault, Holder};
 use crate::deliver::queue::{Sender, Signal};
 use crate::model::intake::Decoded;
-use crate::model::retry::{FailureCondition, Part, RETRY_BACKOFF};
-use crate::run::{Run, record_id, within};
+use crate::model::retry::RETRY_BACKOFF;
+use crate::run::{Run, within};
 use crate::status::report::Place;
 use crate::tasks::Stop;
 
@@ -20,6 +21,7 @@ pub(crate) struct Feeder {
     pub(crate) shard: Text,
     pub(crate) place: Place,
     pub(crate) lane: Sender,
+    pub(crate) holder: Holder,
     /// An earlier worker has finished the records up to here.
     pub(crate) done: Option<Checkpoint>,
     /// The end of the batch that the earlier worker was sending.
@@ -37,19 +39,10 @@ pub(crate) struct DroppedParts {
     count: u32,
 }
 
-/// Whether the target has to read its columns again before it rejects a record.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refresh {
-    Needed,
-    /// The target has read its columns since the record was read.
-    NotNeeded,
-}
-
 impl Feeder {
-    /// Checks the records, and queues those that pass. Waits at a rejected record until it passes or is dead-lettered.
+    /// Checks the records, and queues those that pass. The records behind a rejected one wait until it passes or is dead-lettered.
     pub(crate) async fn feed(&mut self, records: Vec<Decoded>) -> Result<(), Stop> {
         let mut checked = Vec::with_capacity(records.len());
-        let mut refresh = Refresh::Needed;
         for Decoded { mut record, error } in records {
             if self.done.as_ref().is_some_and(|done| done.covers(&record)) {
                 self.run.journal.ledger().replace(&record, 0);
@@ -62,32 +55,31 @@ impl Feeder {
                 .as_ref()
                 .is_some_and(|end| end.covers(&record));
             if !is_planned && (self.planned_end.is_some() || self.plan_done.is_some()) {
-                self.lane.send(std::mem::take(&mut checked)).await?;
-                self.pass()?;
+                self.holder
+                    .hand_over(&self.lane, std::mem::take(&mut checked))
+                    .await?;
+                self.pass().await?;
                 self.wait_for_plan().await?;
             }
 
-            if error.is_none() && self.run.outputs.target.check(&mut record).is_ok() {
-                checked.push(record);
-                continue;
-            }
-            if record.is_blank() || (is_planned && self.has_file(&record).await?) {
+            let stage = Stage {
+                is_decoded: error.is_none(),
+                ..self.run.stage_at_target()
+            };
+            let error = error.or_else(|| self.run.outputs.target.check(&mut record).err());
+            if error.is_some()
+                && (record.is_blank() || (is_planned && self.has_file(&record).await?))
+            {
                 self.run.journal.ledger().replace(&record, 0);
                 continue;
             }
-            // The records before the rejected one do not wait for it, unless their batch would store a checkpoint inside the record.
-            let waits =
-                |earlier: &UserRecord| self.run.stores_ends() && earlier.is_followed_by(&record);
-            let waiting = checked.split_off(checked.partition_point(|earlier| !waits(earlier)));
-            self.lane
-                .send(std::mem::replace(&mut checked, waiting))
-                .await?;
-            let rejected = Decoded { record, error };
-            let stage = self.run.stage_at_target();
-            checked.extend(hold(&self.run, self.place, rejected, stage, refresh).await?);
-            refresh = Refresh::NotNeeded;
+            let fault = error.map(|error| Fault {
+                reason: error.into(),
+                stage,
+            });
+            checked.push(Checked { record, fault });
         }
-        self.lane.send(checked).await
+        self.holder.hand_over(&self.lane, checked).await
     }
 
     /// Corrects [`UserRecord::kept_before`] in the pieces that a transformation has made of `record`.
@@ -125,7 +117,7 @@ impl Feeder {
     }
 
     pub(crate) async fn signal(&mut self, signal: Signal) -> Result<(), Stop> {
-        self.pass()?;
+        self.pass().await?;
         if matches!(signal, Signal::End(_)) {
             self.wait_for_plan().await?;
         }
@@ -133,7 +125,8 @@ impl Feeder {
     }
 
     /// Tells the lane that the shard has no more records in the batch of the last worker.
-    fn pass(&mut self) -> Result<(), Stop> {
+    async fn pass(&mut self) -> Result<(), Stop> {
+        self.holder.finish().await?;
         match self.planned_end.take() {
             Some(_) => self.lane.signal(Signal::Passed(self.shard.clone())),
             None => Ok(()),
@@ -146,56 +139,4 @@ impl Feeder {
             None => Ok(()),
         }
     }
-}
-
-/// Waits until a rejected record passes the check of the target, and returns it. Returns `None` if it was dead-lettered instead.
-pub(crate) async fn hold(
-    run: &Run,
-    place: Place,
-    Decoded { mut record, error }: Decoded,
-    stage: Stage,
-    mut refresh: Refresh,
-) -> Result<Option<UserRecord>, Stop> {
-    let target = &run.outputs.target;
-    let mut part = Part::new(Vec::new());
-    let mut backoff = RETRY_BACKOFF;
-    let reason = loop {
-        let needs_refresh = std::mem::replace(&mut refresh, Refresh::Needed) == Refresh::Needed;
-        if needs_refresh
-            && error.is_none()
-            && !run.report.is_skipped(&record.sequence_number)
-            && let Err(error) = within(run.capabilities.timeout, target.refresh()).await
-        {
-            run.outage_at(place, record_id(&record), &error, &mut backoff)
-                .await?;
-            continue;
-        }
-
-        let checked = error.clone().map_or_else(|| target.check(&mut record), Err);
-        let Err(reason) = checked else {
-            run.report.clear(place);
-            return Ok(Some(record));
-        };
-
-        let policy = run.policy();
-        let rejections = policy.count_rejection(part.verdict.rejections);
-        part.verdict.rejections = rejections;
-        part.verdict.reason = reason.into();
-        if policy.is_exhausted(rejections) || run.report.is_skipped(&record.sequence_number) {
-            break FailureCondition::RetryAttemptsExhausted;
-        }
-        if policy.is_expired(rejections, run.age(&record)) {
-            break FailureCondition::RecordAgeExceeded;
-        }
-        run.blocked(place, record_id(&record), &part.verdict.reason);
-        run.pause(&mut backoff).await?;
-    };
-
-    part.records.push(record);
-    let stage = Stage {
-        is_decoded: error.is_none(),
-        ..stage
-    };
-    run.dead_letter(place, &part, reason, stage).await?;
-    Ok(None)
 }

@@ -1,6 +1,8 @@
 //! A lane sends one batch after the other, until each record is delivered or dead-lettered.
 
+mod commit;
 mod delivery;
+mod judge;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,20 +13,23 @@ use std::time::Duration;
 use anabranch_crds::desired_pipe::BatchLimits;
 use anabranch_pipe_api::pipe_state::RecordId;
 use anabranch_pipes_records::{
-    Batch, Confirmation, DeliveryError, Origin, PlannedFiles, Rejection, RunKind, Transform,
-    Transformed, Unit, UserRecord,
+    Batch, Confirmation, DeliveryError, Origin, PlannedFiles, RejectedRecord, Rejection, RunKind,
+    Transform, Transformed, Unit, UserRecord,
 };
 use anabranch_wire::Text;
-use futures_util::future::try_join;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use self::commit::{Attempt, commit};
 use self::delivery::Delivery;
+use self::judge::Judge;
+use crate::dead_letters::Stage;
 use crate::deliver::batcher::{Batcher, Decision, Limits, Moment, Shape};
 use crate::deliver::feeder::Feeder;
 use crate::deliver::queue::{Receiver, Signal};
-use crate::model::retry::{Part, Policy, Step};
+use crate::model::part_limit::PartLimit;
+use crate::model::retry::{Part, Policy, Scope, Step};
 use crate::run::{Run, record_id, within};
 use crate::state::stored::Plan;
 use crate::status::report::Place;
@@ -39,9 +44,6 @@ const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
 
 /// How often a worker tries to store its plan while another one writes files.
 const PLAN_RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long after a confirmation of its lease a worker may begin commits. The checkpoints of a target do not stop a worker whose
-/// pipe was moved or recreated, because such a pipe has new checkpoints.
-const LEASE_AGE_MAX: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct Lane {
@@ -54,8 +56,11 @@ pub(crate) struct Lane {
     output: Output,
     /// The files that are being written.
     files: Option<PlannedFiles>,
-    /// Whether the target has rejected the last commit.
+    /// Whether the target has rejected records of the last commit.
     was_rejected: bool,
+    /// When the pauses of the last record began that has used up its attempts. See [`Policy::waited_age`].
+    waited_since: Option<i64>,
+    part_limit: PartLimit,
 }
 
 /// What a lane knows of its shard.
@@ -114,6 +119,8 @@ impl Lane {
             output,
             files: None,
             was_rejected: false,
+            waited_since: None,
+            part_limit: PartLimit::NONE,
         }
     }
 
@@ -229,9 +236,22 @@ impl Lane {
     }
 
     fn policy(&self) -> Policy {
-        match self.output {
+        let policy = match self.output {
+            // As in AWS Lambda, each record gets all attempts. A handler also fails while its own dependencies are down.
+            Output::Target if self.run.calls_function() => return self.run.policy(),
             Output::Target => self.run.policy(),
             Output::Transform(..) => self.run.transform_policy(),
+        };
+        Policy {
+            waited_age: self.waited_since.map(|time| self.run.elapsed_since(time)),
+            ..policy
+        }
+    }
+
+    fn stage(&self) -> Stage {
+        match self.output {
+            Output::Target => self.run.stage_at_target(),
+            Output::Transform(..) => Stage::DECODED,
         }
     }
 
@@ -286,10 +306,7 @@ impl Lane {
     }
 
     /// Keeps dead-lettered records out of the batch that a later worker resumes, which it would bisect in other places.
-    fn pass(&self, dead_lettered: &[UserRecord], steps: &[Step<UserRecord>]) {
-        let Some(last) = dead_lettered.last() else {
-            return;
-        };
+    fn pass(&self, last: &UserRecord, steps: &[Step<UserRecord>]) {
         if !matches!(self.output, Output::Target) {
             return;
         }
@@ -323,8 +340,12 @@ impl Lane {
         format!("(end of a window, {end})")
     }
 
-    /// Makes one attempt. The outer error ends the lane, and the inner error is the answer of the target.
-    async fn call(&mut self, part: &Part<UserRecord>) -> Result<Result<(), DeliveryError>, Stop> {
+    /// Makes one attempt. The outer error ends the lane, and the inner error is the answer of the target. Removes the records from
+    /// `part` that a commit has dead-lettered.
+    async fn call(
+        &mut self,
+        part: &mut Part<UserRecord>,
+    ) -> Result<Result<(), DeliveryError>, Stop> {
         let records = &part.records[..];
         if matches!(self.output, Output::Target) {
             if let Err(error) = self.find_earlier_files(records).await {
@@ -343,8 +364,14 @@ impl Lane {
             run_kind: run.kind,
             ..Batch::of_files(&run.source, records, &files)
         };
+        let judge = Judge {
+            run: &run,
+            policy: self.policy(),
+            place: self.place,
+            stage: self.stage(),
+        };
         if let Output::Transform(transform, feeder) = &mut self.output {
-            return transform_batch(&**transform, feeder, &batch).await;
+            return transform_batch(&**transform, feeder, &batch, &judge).await;
         }
 
         let target = &run.outputs.target;
@@ -354,8 +381,11 @@ impl Lane {
             return Ok(within(limit, target.discard_window(&shard.key)).await);
         }
         if run.capabilities.confirmation == Confirmation::Checkpoint {
-            let answer = commit(&run, &batch, self.was_rejected).await?;
-            self.was_rejected = matches!(answer, Err(DeliveryError::Record(_)));
+            let Attempt { answer, kept } = commit(&judge, &batch, self.was_rejected).await?;
+            self.was_rejected = kept.is_some() || matches!(answer, Err(DeliveryError::Record(_)));
+            if let Some(kept) = kept {
+                part.records = kept;
+            }
             return Ok(answer);
         }
         Ok(run
@@ -453,11 +483,13 @@ impl Lane {
     }
 }
 
-/// Transforms a batch, and feeds the results to the next lane. It stops at the first failed record, so that the order stays.
+/// Transforms a batch, and feeds the results to the next lane. It stops at the first failed record that gets another
+/// attempt, so that the order stays.
 async fn transform_batch(
     transform: &dyn Transform,
     feeder: &mut Feeder,
     batch: &Batch<'_>,
+    judge: &Judge<'_>,
 ) -> Result<Result<(), DeliveryError>, Stop> {
     if batch
         .records
@@ -470,15 +502,31 @@ async fn transform_batch(
 
     let limit = transform.capabilities().timeout;
     let mut results = match within(limit, transform.transform(batch)).await {
-        Ok(results) => results.into_iter(),
+        Ok(results) => results,
         Err(error) => return Ok(Err(error)),
     };
 
+    let missing = Transformed::Failed("the function returned no result".to_owned());
+    results.resize(batch.records.len(), missing);
+    let failed = results
+        .iter()
+        .enumerate()
+        .filter_map(|(offset, result)| match result {
+            Transformed::Failed(reason) => Some(RejectedRecord {
+                offset,
+                reason: reason.clone(),
+            }),
+            _ => None,
+        });
+    let failed: Vec<RejectedRecord> = failed.collect();
+    // The dead letters come first, because the next lane can store a checkpoint behind them.
+    let is_given_up = judge.give_up(batch.records, &failed, Scope::Record).await?;
+
     let mut changed = Vec::new();
     let mut answer = Ok(());
-    for (offset, record) in batch.records.iter().enumerate() {
-        let missing = || Transformed::Failed("the function returned no result".to_owned());
-        let mut pieces = match results.next().unwrap_or_else(missing) {
+    for (offset, (record, result)) in batch.records.iter().zip(results).enumerate() {
+        let mut pieces = match result {
+            Transformed::Failed(_) if is_given_up => continue,
             Transformed::Data(data) => feeder.run.intake.split_transformed(record, data),
             Transformed::Dropped => {
                 feeder.run.report.filtered(1);
@@ -511,41 +559,4 @@ fn file_name(now: i64) -> String {
     let timestamp = jiff::Timestamp::from_millisecond(now).unwrap_or_default();
     let time = timestamp.strftime("%Y%m%dT%H%M%SZ");
     format!("{time}-{:08x}", fastrand::u32(..))
-}
-
-/// Sends a batch to a target with checkpoints. A later worker has to count the batch, so it takes effect only once the journal has
-/// what that needs. Until then, both write at the same time. If the batch `is_suspect`, the journal waits until the target has accepted
-/// the records, so that a long run of rejections does not cost a write for each attempt.
-///
-/// The outer error ends the lane, and the inner error is the answer of the target.
-async fn commit(
-    run: &Run,
-    batch: &Batch<'_>,
-    is_suspect: bool,
-) -> Result<Result<(), DeliveryError>, Stop> {
-    let (accept, accepted) = oneshot::channel();
-    let stored = CancellationToken::new();
-    let is_stored = stored.clone().cancelled_owned();
-    let gate = Box::pin(async move {
-        accept.send(()).unwrap_or_default();
-        is_stored.await;
-    });
-    let storing = async {
-        // A target that fails drops the gate.
-        if is_suspect && accepted.await.is_err() {
-            return Ok(());
-        }
-        let must_store = run.journal.ledger().committing(batch.records);
-        if must_store || !run.journal.is_confirmed_within(LEASE_AGE_MAX) {
-            run.journal.confirm_lease().await?;
-        }
-        stored.cancel();
-        Ok::<_, Stop>(())
-    };
-    let sending = async {
-        let answer = run.outputs.target.send_gated(batch, gate);
-        Ok(within(run.capabilities.timeout, answer).await)
-    };
-    let ((), answer) = run.reporting_delay(try_join(storing, sending)).await?;
-    Ok(answer)
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod batcher;
 pub(crate) mod feeder;
+mod holder;
 pub(crate) mod lane;
 pub(crate) mod queue;
 pub(crate) mod route;

@@ -9,14 +9,14 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::dead_letters::Stage;
-use crate::deliver::feeder::{DroppedParts, Feeder, Refresh, hold};
+use crate::deliver::feeder::{DroppedParts, Feeder};
+use crate::deliver::holder::{Checked, Fault, Holder};
 use crate::deliver::lane::{Lane, Output, ResumedFiles, ShardHandle, Unfinished};
 use crate::deliver::queue::{Sender, Signal, queue};
 use crate::memory::budget::Share;
 use crate::model::intake::Decoded;
 use crate::run::Run;
 use crate::state::stored::{LaneMarks, Plan};
-use crate::status::report::Place;
 use crate::tasks::Stop;
 
 /// The memory of the records that wait for one lane of a shard.
@@ -60,7 +60,7 @@ impl FileLane {
 #[derive(Debug)]
 pub(crate) struct Route {
     run: Arc<Run>,
-    place: Place,
+    holder: Holder,
     entries: Vec<Entry>,
     /// An earlier worker has finished the records of each lane up to here.
     done: Vec<Option<Checkpoint>>,
@@ -88,7 +88,7 @@ impl Route {
             |done: &Checkpoint| done.within.is_none() || !run.capabilities.counts_kept_parts;
         let mut route = Self {
             run: Arc::clone(run),
-            place: run.report.new_place(),
+            holder: Holder::new(run),
             entries: Vec::new(),
             done: marks
                 .iter()
@@ -142,23 +142,24 @@ impl Route {
             Entry::Transform(queue) => queue,
         };
 
-        let mut decodable = Vec::with_capacity(records.len());
-        for decoded in records {
-            let has_no_document = decoded.error.is_some() && decoded.record.is_blank();
-            if has_no_document || is_done(self.done[index].as_ref(), &decoded.record) {
-                self.run.journal.ledger().replace(&decoded.record, 0);
-            } else if decoded.error.is_none() {
-                decodable.push(decoded.record);
-            } else {
-                queue.send(std::mem::take(&mut decodable)).await?;
-                let stage = Stage {
-                    is_transformed: decoded.record.is_transformed,
-                    ..Stage::DECODED
-                };
-                hold(&self.run, self.place, decoded, stage, Refresh::NotNeeded).await?;
+        let mut checked = Vec::with_capacity(records.len());
+        for Decoded { record, error } in records {
+            let has_no_document = error.is_some() && record.is_blank();
+            if has_no_document || is_done(self.done[index].as_ref(), &record) {
+                self.run.journal.ledger().replace(&record, 0);
+                continue;
             }
+            let stage = Stage {
+                is_transformed: record.is_transformed,
+                is_decoded: false,
+            };
+            let fault = error.map(|error| Fault {
+                reason: error.into(),
+                stage,
+            });
+            checked.push(Checked { record, fault });
         }
-        queue.send(decodable).await
+        self.holder.send(queue, checked).await
     }
 
     /// See [`Signal::CaughtUp`].
@@ -242,6 +243,7 @@ fn feeder(
         shard: shard.id.clone(),
         place: run.report.new_place(),
         lane,
+        holder: Holder::new(run),
         done,
         planned_end,
         plan_done: resumed.map(|resumed| resumed.done.clone()),

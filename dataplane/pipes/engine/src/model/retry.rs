@@ -85,11 +85,19 @@ pub(crate) struct Policy {
     pub is_final_at_once: bool,
     /// Whether `maxAge` also applies to records that were never rejected, as in AWS Lambda.
     pub expires_unsent: bool,
+    /// A record of this age was in its shard during all pauses of an earlier record that has used up its attempts. It has waited as long
+    /// as that one, so a rejection that names it is final. Otherwise each bad record would stop its shard for all pauses again.
+    pub waited_age: Option<Duration>,
 }
 
 impl Policy {
     /// Decides which records of a rejected part are delivered, and what happens to the others.
-    pub(crate) fn after_rejection<T>(&self, part: Part<T>, rejection: Rejection) -> Remainder<T> {
+    pub(crate) fn after_rejection<T>(
+        &self,
+        part: Part<T>,
+        rejection: Rejection,
+        age: &impl Fn(&T) -> Duration,
+    ) -> Remainder<T> {
         let Part {
             mut records,
             verdict,
@@ -110,7 +118,10 @@ impl Policy {
                 let before = if offset == 0 { before } else { 0 };
                 let is_alone = self.retry.bisect && records.len() > 1;
                 let rest = is_alone.then(|| Step::Send(Part::new(records.split_off(1))));
-                let rejected = self.judge(records, before, reason, Scope::Record);
+                let rejected = match records.pop_if(|_| is_alone || offset + 1 == count) {
+                    Some(record) => self.judge_named(record, before, reason, Scope::Record, age),
+                    None => self.judge(records, before, reason, Scope::Record),
+                };
                 std::iter::once(rejected).chain(rest).collect()
             }
             // An answer that names no record of the request confirms none.
@@ -123,49 +134,74 @@ impl Policy {
                     .map(|first| first.reason)
                     .unwrap_or_default();
                 let part = Part { records, verdict };
-                return self.after_rejection(part, Rejection::Unknown(reason));
+                return self.after_rejection(part, Rejection::Unknown(reason), age);
             }
-            Rejection::Found(named) => self.isolate(records, before, reasons_by_offset(named)),
+            Rejection::Found(named) => {
+                let part = Part { records, verdict };
+                return self.isolate(part, named, Scope::Request, age);
+            }
             Rejection::Only(named) => {
-                let mut reasons = reasons_by_offset(named);
-                let mut steps = Vec::new();
-                for (offset, record) in records.into_iter().enumerate() {
-                    match reasons.remove(&offset) {
-                        Some(reason) => {
-                            steps.push(self.judge(vec![record], before, reason, Scope::Record));
-                        }
-                        None => delivered.push(record),
-                    }
-                }
-                steps
+                let part = Part { records, verdict };
+                return self.isolate(part, named, Scope::Record, age);
             }
         };
         Remainder { delivered, steps }
     }
 
-    /// Puts each named record into a step of its own. The others stay together, unless a record between them is retried.
+    /// Gives up the named records up to the first one that is retried. The records before that one stay together, and so do those
+    /// after it, which are judged when they are sent again.
     fn isolate<T>(
         &self,
-        records: Vec<T>,
-        before: u32,
-        mut reasons: BTreeMap<usize, String>,
-    ) -> Vec<Step<T>> {
-        let before = if records.len() == 1 { before } else { 0 };
+        Part { records, verdict }: Part<T>,
+        named: Vec<RejectedRecord>,
+        scope: Scope,
+        age: &impl Fn(&T) -> Duration,
+    ) -> Remainder<T> {
+        let before = if records.len() == 1 {
+            verdict.rejections
+        } else {
+            0
+        };
+        let mut reasons = reasons_by_offset(named);
+        let mut delivered = Vec::new();
         let mut steps = Vec::new();
-        let mut good = Vec::new();
+        let mut earlier = Vec::new();
+        let mut retried = None;
+        let mut later = Vec::new();
         for (offset, record) in records.into_iter().enumerate() {
-            let Some(reason) = reasons.remove(&offset) else {
-                good.push(record);
-                continue;
-            };
-            let step = self.judge(vec![record], before, reason, Scope::Request);
-            if matches!(step, Step::Retry(_)) && !good.is_empty() {
-                steps.push(Step::Send(Part::new(std::mem::take(&mut good))));
+            match reasons.remove(&offset) {
+                None if scope == Scope::Record => delivered.push(record),
+                _ if retried.is_some() => later.push(record),
+                None => earlier.push(record),
+                Some(reason) => match self.judge_named(record, before, reason, scope, age) {
+                    retry @ Step::Retry(_) => retried = Some(retry),
+                    dead_letter => steps.push(dead_letter),
+                },
             }
-            steps.push(step);
         }
-        steps.extend((!good.is_empty()).then(|| Step::Send(Part::new(good))));
-        steps
+        let send = |records: Vec<T>| (!records.is_empty()).then(|| Step::Send(Part::new(records)));
+        steps.extend([send(earlier), retried, send(later)].into_iter().flatten());
+        Remainder { delivered, steps }
+    }
+
+    /// Counts a rejection that names this record, which was rejected `before` times already.
+    pub(crate) fn judge_named<T>(
+        &self,
+        record: T,
+        before: u32,
+        reason: String,
+        scope: Scope,
+        age: &impl Fn(&T) -> Duration,
+    ) -> Step<T> {
+        let age = age(&record);
+        let has_waited = self.waited_age.is_some_and(|waited| age >= waited);
+        let used = self.retry.attempts_max.filter(|_| has_waited);
+        match self.judge(vec![record], before.max(used.unwrap_or(0)), reason, scope) {
+            Step::Retry(part) if self.is_expired(part.verdict.rejections, age) => {
+                Step::DeadLetter(part, FailureCondition::RecordAgeExceeded)
+            }
+            step => step,
+        }
     }
 
     /// Counts a rejection of exactly these records, which were rejected `before` times already.
@@ -186,7 +222,7 @@ impl Policy {
         }
     }
 
-    pub(crate) fn count_rejection(&self, before: u32) -> u32 {
+    fn count_rejection(&self, before: u32) -> u32 {
         match self.retry.attempts_max {
             Some(retries) if self.is_final_at_once => retries.saturating_add(1),
             _ => before.saturating_add(1),
@@ -209,7 +245,7 @@ impl Policy {
 
 /// What has failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
+pub(crate) enum Scope {
     /// The whole request.
     Request,
     /// Only a record: the request succeeded, and its response named the record.
@@ -250,14 +286,24 @@ mod tests {
             },
             is_final_at_once: false,
             expires_unsent: false,
+            waited_age: None,
         }
+    }
+
+    /// The first record is 100 seconds old, and each further one a second younger.
+    #[allow(
+        clippy::trivially_copy_pass_by_ref,
+        reason = "records are passed by reference"
+    )]
+    fn age(record: &usize) -> Duration {
+        Duration::from_secs(100 - *record as u64)
     }
 
     /// The delivered records, and then each step with its records and their rejections.
     fn next(policy: Policy, (count, rejections): (usize, u32), rejection: Rejection) -> String {
         let mut part = Part::new((0..count).collect());
         part.verdict.rejections = rejections;
-        let Remainder { delivered, steps } = policy.after_rejection(part, rejection);
+        let Remainder { delivered, steps } = policy.after_rejection(part, rejection, &age);
         let steps = steps.into_iter().map(|step| {
             let (name, Part { records, verdict }) = match step {
                 Step::Send(part) => ("send", part),
@@ -304,7 +350,7 @@ mod tests {
             (
                 (5, 0),
                 Rejection::Only(named(&[(1, "a"), (3, "b")])),
-                "[0, 2, 4], retry [1] 1a, retry [3] 1b",
+                "[0, 2, 4], retry [1] 1a, send [3] 0",
             ),
             (
                 (2, 0),
@@ -357,6 +403,19 @@ mod tests {
     }
 
     #[test]
+    fn a_record_that_has_waited_for_another_one_gets_no_more_pauses() {
+        let policy = Policy {
+            waited_age: Some(age(&3)),
+            ..policy(Some(3), true)
+        };
+        let bad = named(&[(1, "a"), (3, "b"), (5, "c"), (6, "d")]);
+        assert_eq!(
+            next(policy, (8, 0), Rejection::Found(bad)),
+            "[], give up [1] 4a, give up [3] 4b, send [0, 2, 4] 0, retry [5] 1c, send [6, 7] 0"
+        );
+    }
+
+    #[test]
     fn an_old_record_is_given_up() {
         let mut policy = policy(None, true);
         policy.retry.age_max = Some(Duration::from_mins(1));
@@ -385,7 +444,7 @@ mod tests {
                                 1 => Rejection::Found(named(&[(offset, "")])),
                                 _ => Rejection::From { offset, reason: String::new() },
                             };
-                            let remainder = policy(Some(2), true).after_rejection(part, rejection);
+                            let remainder = policy(Some(2), true).after_rejection(part, rejection, &age);
                             sent.extend(remainder.delivered);
                             steps.extend(remainder.steps.into_iter().rev());
                         }

@@ -17,6 +17,7 @@ use crate::model::retry::{FailureCondition, Part};
 use crate::read::other_sites::{Known, OtherSites};
 use crate::read::repeats::WrittenCopies;
 use crate::run::Run;
+use crate::run::give_up::GivenUp;
 use crate::status::report::Place;
 use crate::tasks::Stop;
 
@@ -119,7 +120,10 @@ pub(crate) async fn dead_letter(
     let mut part = Part::new(records);
     part.verdict.rejections = 1;
     LATE.clone_into(&mut part.verdict.reason);
-    let condition = FailureCondition::RetryAttemptsExhausted;
-    run.dead_letter(place, &part, condition, Stage::DECODED)
-        .await
+    let given_up = GivenUp {
+        part,
+        condition: FailureCondition::RetryAttemptsExhausted,
+        stage: Stage::DECODED,
+    };
+    run.dead_letter(place, vec![given_up]).await
 }

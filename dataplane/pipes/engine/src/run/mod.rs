@@ -1,5 +1,6 @@
 //! A run: what the tasks of a pipe share from its start until it stops or fails.
 
+pub(crate) mod give_up;
 pub(crate) mod purge;
 pub(crate) mod remember;
 pub(crate) mod services;
@@ -8,7 +9,6 @@ pub(crate) mod standby_gate;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_client::Position;
@@ -17,26 +17,22 @@ use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::Backoff;
 use anabranch_pipe_api::pipe_state::RecordId;
 use anabranch_pipes_records::{
-    Batch, Capabilities, Confirmation, DeliveryError, RunKind, Source, UserRecord,
+    Capabilities, Confirmation, DeliveryError, RunKind, Source, UserRecord,
 };
 use tokio::time::{sleep, timeout};
-use tracing::warn;
 
 use self::purge::PurgeWatch;
-use self::remember::{RANGES_MAX, remember};
+use self::remember::RANGES_MAX;
 use crate::configured::ConfiguredPipe;
-use crate::dead_letters::{Failure, Stage};
+use crate::dead_letters::Stage;
 use crate::memory::budget::Budget;
 use crate::model::intake::Intake;
-use crate::model::retry::{FailureCondition, Part, Policy, RETRY_BACKOFF, Verdict, with_jitter};
+use crate::model::retry::{Policy, with_jitter};
 use crate::progress::journal::Journal;
 use crate::run::services::{Outputs, Reading, Services, ShardEvents};
 use crate::run::standby_gate::StandbyGate;
 use crate::status::report::{Cause, PipeReport, Place};
 use crate::tasks::{Stop, Tasks};
-
-/// How long the destination may take for each started MiB of a dead letter.
-const DEAD_LETTER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A batch that takes longer is reported.
 const SEND_QUIET: Duration = Duration::from_secs(10);
@@ -129,6 +125,7 @@ impl Run {
             retry,
             is_final_at_once: false,
             expires_unsent: false,
+            waited_age: None,
         }
     }
 
@@ -143,7 +140,12 @@ impl Run {
     }
 
     pub(crate) fn age(&self, record: &UserRecord) -> Duration {
-        let millis = self.services.now().saturating_sub(record.arrival_millis());
+        self.elapsed_since(record.arrival_millis())
+    }
+
+    /// `time` is in milliseconds since 1970.
+    pub(crate) fn elapsed_since(&self, time: i64) -> Duration {
+        let millis = self.services.now().saturating_sub(time);
         Duration::from_millis(u64::try_from(millis).unwrap_or(0))
     }
 
@@ -212,98 +214,6 @@ impl Run {
         let problem = format!("{reason}{advice}");
         self.report.trouble(place, Cause::Record(record), &problem);
     }
-
-    /// Retries until the destination takes a dead letter, and returns its time. `None` if the pipe has no destination, or if a user
-    /// has skipped the letter.
-    async fn write_letter(
-        &self,
-        place: Place,
-        batch: &Batch<'_>,
-        reason: FailureCondition,
-        verdict: &Verdict,
-        stage: Stage,
-    ) -> Result<Option<i64>, Stop> {
-        let Some(destination) = &self.outputs.dead_letters else {
-            return Ok(None);
-        };
-        let bytes: usize = batch.records.iter().map(|record| record.data.len()).sum();
-        let limit = DEAD_LETTER_TIMEOUT * u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
-        // The letter has a name of its own, because a user who has skipped the record expects to find it among the dead letters.
-        let letter = RecordId {
-            shard_id: batch.shard.to_owned(),
-            sequence_number: format!("(dead letter of {})", batch.first_sequence_number()),
-        };
-
-        let mut backoff = RETRY_BACKOFF;
-        loop {
-            let stamp = self.report.letters.stamp(self.services.now());
-            let failure = Failure {
-                reason,
-                verdict,
-                stage,
-                time: stamp.time,
-            };
-            let Err(error) = within(limit, destination.put(batch, failure)).await else {
-                return Ok(Some(failure.time));
-            };
-            drop(stamp);
-            if self.report.is_skipped(&letter.sequence_number) {
-                return Ok(None);
-            }
-            let problem = format!("{error} (a skip discards this dead letter)");
-            self.report
-                .trouble_at(place, cause_of(&error)?, &problem, letter.clone());
-            self.pause(&mut backoff).await?;
-        }
-    }
-
-    /// Writes the records as dead letters, or discards them. Only then are the records finished.
-    pub(crate) async fn dead_letter(
-        &self,
-        place: Place,
-        part: &Part<UserRecord>,
-        reason: FailureCondition,
-        stage: Stage,
-    ) -> Result<(), Stop> {
-        self.check_purge().await?;
-        let mut verdict = part.verdict.clone();
-        verdict.reason = self.report.without_secrets(&verdict.reason);
-        for records in part.records.chunk_by(|a, b| a.shard == b.shard) {
-            let batch = Batch::of(&self.source, records);
-            let count = records.len() as u64;
-            let written = self.write_letter(place, &batch, reason, &verdict, stage);
-            if let Some(time) = written.await? {
-                self.report.totals.lock().add_letter(time, count);
-            } else {
-                let now = self.services.now();
-                remember(&self.journal, &self.report, now, records, &verdict.reason)?;
-            }
-
-            if self.outputs.dead_letters.is_some() && self.checkpoint_target().is_some() {
-                // A replay does not wait for a worker that has lost its lease, but the target takes its next checkpoint.
-                self.journal.confirm_lease().await?;
-            }
-
-            // The error can quote the record, so only the status and the dead letter have it.
-            warn!(
-                pipe = self.source.pipe,
-                shard = batch.shard,
-                first = batch.first_sequence_number(),
-                records = records.len(),
-                "records dead-lettered or discarded"
-            );
-            let mut ledger = self.journal.ledger();
-            for record in records {
-                ledger.replace(record, 0);
-            }
-        }
-
-        self.given_up.fetch_add(part.records.len() as u64, Relaxed);
-        self.report
-            .given_up(part.records.len() as u64, &part.verdict.reason);
-        self.report.clear(place);
-        Ok(())
-    }
 }
 
 /// What the status says about an error that is not about a record. Fails if the error ends the run.
@@ -331,6 +241,6 @@ pub(crate) async fn within<T>(
 ) -> Result<T, DeliveryError> {
     timeout(limit, call).await.unwrap_or_else(|_| {
         let message = format!("no response within {} s", limit.as_secs());
-        Err(DeliveryError::Target(message))
+        Err(DeliveryError::Timeout(message))
     })
 }

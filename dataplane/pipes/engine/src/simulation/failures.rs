@@ -14,7 +14,7 @@ use super::targets::{Document, Fate};
 use super::world::KEYS;
 use super::{Kind, Scenario, Simulation, in_paused_time};
 use crate::configured::ConfiguredPipe;
-use crate::replay::discards::RANGES_MAX;
+use crate::run::remember::RANGES_MAX;
 
 const SETTLING_TIME: Duration = Duration::from_mins(2);
 /// The kinds of targets that can replay.
@@ -47,15 +47,19 @@ fn with_unknown_errors(story: impl AsyncFn(Simulation)) {
     }
 }
 
-fn start(kind: Kind, error: DeliveryError) -> Simulation {
-    let mut simulation = Simulation::new(Scenario {
+fn plain(kind: Kind) -> Scenario {
+    Scenario {
         kind,
         transforms: false,
         names_records: false,
         fails_over: false,
         is_mixed: false,
         is_mirror: false,
-    });
+    }
+}
+
+fn start(kind: Kind, error: DeliveryError) -> Simulation {
+    let mut simulation = Simulation::new(plain(kind));
     // With several lanes, the records of a story would not wait for each other.
     simulation.pipes.send_modify(|pipes| {
         let mut pipe = pipes[0].pipe.clone();
@@ -204,6 +208,70 @@ fn the_target_gets_no_request_but_the_next_undelivered_records() {
             "{requests:?}"
         );
     });
+}
+
+#[test]
+fn many_bad_records_take_few_requests_and_one_series_of_pauses() {
+    for fate in [Fate::FailsCheck, Fate::FailsSend, Fate::FailsTransform] {
+        for (attempts, discards) in [(0, false), (5, false), (5, true)] {
+            in_paused_time(1, async {
+                let mut simulation = Simulation::new(Scenario {
+                    transforms: fate == Fate::FailsTransform,
+                    names_records: true,
+                    ..plain(Kind::Database)
+                });
+                simulation.pipes.send_modify(|pipes| {
+                    let mut pipe = pipes[0].pipe.clone();
+                    pipe.batch.records_max = 200;
+                    pipe.batch.window = Duration::from_secs(2);
+                    pipe.retry.attempts_max = Some(attempts);
+                    pipes[0] = Arc::new(ConfiguredPipe::new(pipe, &Secrets::new()));
+                });
+                simulation.world.facts().received.discards = discards;
+                simulation.world.facts().received.error = Some(DeliveryError::rejected("no"));
+                simulation.start_worker();
+                // The pauses of one record take three seconds, so those of all would take ten minutes.
+                put(&mut simulation, 0, &[fate, Fate::Good].repeat(200)).await;
+
+                let case = format!("{fate:?}, {attempts} attempts");
+                let good: Vec<u32> = (1..400).step_by(2).collect();
+                assert_eq!(simulation.delivered(), good, "{case}");
+                let letters = simulation.world.facts().received.letters.len() as u64;
+                assert_eq!(letters + waiting(&simulation), 200, "{case}");
+                let commits = simulation.world.facts().received.writes.len();
+                assert!(commits <= 20, "{case}: {commits} commits");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_times_out_gets_smaller_unless_the_target_knows_it_as_a_whole() {
+    for (kind, last_request) in [(Kind::Database, 1), (Kind::Http, 4), (Kind::Files, 4)] {
+        in_paused_time(1, async {
+            let mut simulation = start(kind, DeliveryError::Timeout("slow".to_owned()));
+            simulation.pipes.send_modify(|pipes| {
+                let mut pipe = pipes[0].pipe.clone();
+                pipe.batch.records_max = 4;
+                pipe.batch.window = Duration::from_secs(10);
+                pipes[0] = Arc::new(ConfiguredPipe::new(pipe, &Secrets::new()));
+            });
+            simulation.world.facts().received.failing_requests = u32::MAX;
+            put(&mut simulation, 0, &[Fate::Good; 4]).await;
+            let size = simulation
+                .world
+                .facts()
+                .received
+                .requests
+                .last()
+                .map(Vec::len);
+            assert_eq!(size, Some(last_request), "{kind:?}");
+
+            simulation.world.facts().received.failing_requests = 0;
+            sleep(SETTLING_TIME).await;
+            assert_eq!(simulation.delivered(), [0, 1, 2, 3], "{kind:?}");
+        });
+    }
 }
 
 #[test]

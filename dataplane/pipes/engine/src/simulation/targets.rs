@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anabranch_pipe_api::dead_letters::id_from_parts;
 use anabranch_pipes_records::{
-    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, RecordError, RejectedRecord,
-    Rejection, Target, Transform, Transformed, Unit, UserRecord,
+    Batch, Capabilities, Checkpoint, CommitGate, Confirmation, DeliveryError, RecordError,
+    RejectedRecord, Rejection, Target, Transform, Transformed, Unit, UserRecord,
 };
 use anabranch_pipes_targets::{ShardStates, StoredEntry};
 use anabranch_wire::Blob;
@@ -298,6 +298,31 @@ impl Target for Simulated {
         let shard = shards.entry(batch.shard_key.to_owned()).or_default();
         shard.checkpoint = batch.end();
         Ok(())
+    }
+
+    /// A database that names records leaves them out, as PostgreSQL does.
+    async fn send_gated(&self, batch: &Batch<'_>, gate: CommitGate) -> Result<(), DeliveryError> {
+        let scenario = self.world.scenario;
+        let leaves_out = scenario.kind == Kind::Database && scenario.names_records;
+        let mut rejected = Vec::new();
+        let mut kept = Vec::new();
+        for (offset, record) in batch.records.iter().enumerate() {
+            if leaves_out && self.fate(document(record)) == Fate::FailsSend {
+                let reason = "bad".to_owned();
+                rejected.push(RejectedRecord { offset, reason });
+            } else {
+                kept.push(record.clone());
+            }
+        }
+        let is_all_rejected = kept.is_empty() && !rejected.is_empty();
+        if is_all_rejected || !gate(rejected.clone()).await {
+            return Err(DeliveryError::Record(Rejection::Found(rejected)));
+        }
+        self.send(&Batch {
+            records: &kept,
+            ..*batch
+        })
+        .await
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

@@ -24,13 +24,16 @@ const RESERVED_HEADERS: [&str; 4] = [
     "transfer-encoding",
     "connection",
 ];
-/// How nginx, Apache and Go explain a 400 that is about TLS, and not about the records.
-const TLS_COMPLAINTS: [&str; 4] = [
-    "HTTPS port",
-    "HTTPS server",
-    "SSL certificate",
-    "SSL-enabled",
+/// The titles of nginx's pages for a 400 that is about TLS, and not about the records.
+const NGINX_TLS_TITLES: [&str; 3] = [
+    "400 The plain HTTP request was sent to HTTPS port",
+    "400 No required SSL certificate was sent",
+    "400 The SSL certificate error",
 ];
+/// The line of Apache's page for that, and the beginning of Go's response.
+const APACHE_TLS_LINE: &str =
+    "Reason: You're speaking plain HTTP to an SSL-enabled server port.<br />";
+const GO_TLS_START: &str = "Client sent an HTTP request to an HTTPS server";
 /// What the services of AWS say about a signature from a wrong clock. They have no code for it.
 const CLOCK_COMPLAINTS: [&str; 2] = ["Signature expired: ", "Signature not yet current: "];
 pub(super) const CHECK_CLOCK: &str = "check the clock of the machine that runs the pipe";
@@ -221,7 +224,7 @@ impl HttpEndpoint {
         limit: Duration,
     ) -> Result<HttpResponse, DeliveryError> {
         let late = |what: &str| {
-            DeliveryError::Target(format!("{}: {what} {} s", self.origin(), limit.as_secs()))
+            DeliveryError::Timeout(format!("{}: {what} {} s", self.origin(), limit.as_secs()))
         };
         let sent = progress.unless_stalled(limit, request.send()).await;
         let mut response = sent
@@ -337,10 +340,7 @@ impl HttpResponse {
     pub(crate) fn failure(&self) -> DeliveryError {
         let message = self.summary();
         match self.status.as_u16() {
-            400 if TLS_COMPLAINTS
-                .iter()
-                .any(|complaint| message.contains(complaint)) =>
-            {
+            400 if self.is_about_tls() => {
                 misconfigured(format!("{message}: check the scheme of the URL, and tls"))
             }
             403 if CLOCK_COMPLAINTS
@@ -355,6 +355,7 @@ impl HttpResponse {
                 "{message}: check the credentials and their permissions"
             )),
             405 | 415 => misconfigured(format!("{message}: check the URL and the headers")),
+            408 | 504 => DeliveryError::Timeout(message),
             300..400 => {
                 let location = self
                     .headers
@@ -369,6 +370,18 @@ impl HttpResponse {
             }
             _ => DeliveryError::Target(message),
         }
+    }
+
+    /// Whether the body is the web server's own response to a request without TLS. An endpoint may quote a record, so only the parts
+    /// of a response count that come before any quotation.
+    fn is_about_tls(&self) -> bool {
+        let body = shorten(&self.body);
+        let title = body
+            .split_once("<title>")
+            .and_then(|(_, rest)| rest.split_once("</title>"));
+        let is_page_about_tls = title.is_some_and(|(title, _)| NGINX_TLS_TITLES.contains(&title))
+            || body.lines().any(|line| line == APACHE_TLS_LINE);
+        body.starts_with(GO_TLS_START) || (self.is_web_page() && is_page_about_tls)
     }
 
     /// Whether the body is HTML. The content type alone says little: web frameworks send a plain `ok` as `text/html`.
@@ -456,8 +469,18 @@ mod tests {
             (200, "\n<!DOCTYPE html><title>Sign in</title>", "target"),
             (
                 400,
-                "The plain HTTP request was sent to HTTPS port",
+                "<html>\r\n<head><title>400 The plain HTTP request was sent to HTTPS port</title>",
                 "configuration",
+            ),
+            (
+                400,
+                "Client sent an HTTP request to an HTTPS server.\n",
+                "configuration",
+            ),
+            (
+                400,
+                "invalid: the SSL certificate of the HTTPS server has expired",
+                "record",
             ),
             (401, "", "configuration"),
             (403, "", "unexplained"),

@@ -41,6 +41,16 @@ const SIZE_CHECKS: [&str; 10] = [
     "tsvectorin",
 ];
 
+/// The source files of PostgreSQL that parse `hstore`, `ltree`, `jsonpath` and the types of text search.
+const VALUE_PARSERS: [&str; 6] = [
+    "hstore_io.c",
+    "jsonpath_scan.l",
+    "ltree_io.c",
+    "ltxtquery_io.c",
+    "tsquery.c",
+    "tsvector_parser.c",
+];
+
 pub(crate) struct PostgresPool {
     url: PostgresUrl,
     tls: TlsMaterial,
@@ -120,7 +130,7 @@ impl PostgresPool {
 
         let result = timeout(limit, work(&mut connection.client))
             .await
-            .map_err(|_| no_response(limit))?;
+            .map_err(|_| DeliveryError::Timeout(no_response(limit)))?;
 
         let is_reusable = match &result {
             Ok(_) => true,
@@ -179,7 +189,7 @@ impl PostgresPool {
         let limit = each.saturating_mul(hosts).saturating_add(HANDSHAKE_TIMEOUT);
         timeout(limit, attempts)
             .await
-            .map_err(|_| no_response(limit))?
+            .map_err(|_| DeliveryError::Target(no_response(limit)))?
             .map_err(|error| postgres_failure(&error))
     }
 
@@ -203,11 +213,8 @@ impl fmt::Debug for PostgresPool {
     }
 }
 
-fn no_response(limit: Duration) -> DeliveryError {
-    DeliveryError::Target(format!(
-        "no response from the database within {} s",
-        limit.as_secs()
-    ))
+fn no_response(limit: Duration) -> String {
+    format!("no response from the database within {} s", limit.as_secs())
 }
 
 /// Whether an error of a statement with rows is about one of them.
@@ -219,8 +226,8 @@ pub(crate) fn is_row_error(error: &Error) -> bool {
     let is_about_value = match reason.code().code() {
         // One code serves for all limits, also for a full queue of notifications.
         "54000" => reason.routine().is_some_and(|it| SIZE_CHECKS.contains(&it)),
-        // The statements of a pipe have no syntax error, but a value of `hstore`, `ltree` or `tsquery` can.
-        "42601" => reason.position().is_none() && reason.where_().is_none(),
+        // These types report a bad value with the codes of a bad statement, also if a trigger casts it.
+        "42601" | "42622" | "XX000" => reason.file().is_some_and(|it| VALUE_PARSERS.contains(&it)),
         // 22: a value does not fit. 23: a constraint. 44 and P0: a view or a trigger. 54001: a value is nested too deeply.
         code => ["22", "23", "44", "P0", "54001"]
             .iter()
@@ -235,22 +242,18 @@ pub(crate) fn has_no_room(error: &Error) -> bool {
         return false;
     };
     // Unlike the message, the name of the routine is the same in all languages.
-    match (reason.code().code(), reason.routine().unwrap_or_default()) {
-        // A missing partition, unless the row lacks a value of the partition key. A role without SELECT on the key, or under
-        // row security, gets no detail. The row is then at fault, because such a row would block its shard forever.
-        ("23514", "ExecFindPartition") => {
-            let values = reason.detail().and_then(|detail| detail.split_once(") = (")).map(|(_, values)| values.trim_end_matches([')', '.']));
-            values.is_some_and(|values| !values.split(", ").any(|value| value == "null"))
-        }
+    matches!(
+        (reason.code().code(), reason.routine().unwrap_or_default()),
+        // A partition is missing.
+        ("23514", "ExecFindPartition")
         // A sequence is used up, or a trigger changes the row that fires it.
-        ("2200H" | "27000", _)
+        | ("2200H" | "27000", _)
         // The transaction IDs or the blocks of the table are used up.
         | (
             "54000",
             "GetNewTransactionId" | "GetNewMultiXactId" | "mdextend" | "mdzeroextend" | "ExtendBufferedRelShared",
-        ) => true,
-        _ => false,
-    }
+        )
+    )
 }
 
 /// Classifies an error that is not about a row.
@@ -274,6 +277,8 @@ pub(crate) fn postgres_failure(error: &Error) -> DeliveryError {
         "42501" => "grant the permission",
         "3D000" | "3F000" => "create it, or correct the name",
         "28000" | "28P01" => "check the user, the password and sslmode",
+        // `statement_timeout` and `transaction_timeout`.
+        "57014" | "25P04" => return DeliveryError::Timeout(message),
         code if code.starts_with("42") || code.starts_with("0A") => "check the table",
         _ => return DeliveryError::Target(message),
     };
@@ -284,10 +289,20 @@ pub(crate) fn quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// Quotes a table, which may have a schema.
+/// Quotes a table, which may have a schema. A part in double quotes may contain periods.
 pub(crate) fn quote_table(name: &str) -> String {
-    let parts: Vec<String> = name.split('.').map(quote).collect();
-    parts.join(".")
+    let in_quotes = name
+        .strip_prefix('"')
+        .and_then(|rest| match rest.split_once("\".") {
+            Some((part, rest)) => Some((part, Some(rest))),
+            None => Some((rest.strip_suffix('"')?, None)),
+        });
+    let plain = || name.split_once('.').map(|(part, rest)| (part, Some(rest)));
+    match in_quotes.or_else(plain) {
+        Some((part, Some(rest))) => format!("{}.{}", quote(part), quote_table(rest)),
+        Some((part, None)) => quote(part),
+        None => quote(name),
+    }
 }
 
 #[cfg(test)]
@@ -296,6 +311,18 @@ mod tests {
 
     use super::*;
     use crate::connection::Connections;
+
+    #[test]
+    fn a_table_can_have_any_name() {
+        for (name, quoted) in [
+            ("Clicks", r#""Clicks""#),
+            (r#"app.a"b"#, r#""app"."a""b""#),
+            (r#""v1.2"."a.b""#, r#""v1.2"."a.b""#),
+            (r#""a"#, r#""""a""#),
+        ] {
+            assert_eq!(quote_table(name), quoted);
+        }
+    }
 
     #[test]
     fn a_url_names_no_file_of_a_worker() {

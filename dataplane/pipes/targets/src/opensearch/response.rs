@@ -8,21 +8,47 @@ use serde_json::Value;
 
 use crate::connection::HttpResponse;
 
-/// Errors with the status 400 that are about the index or the cluster.
-const INDEX_ERRORS: [&str; 13] = [
-    "index_closed_exception",
+/// The types of errors with the status 400 that are about the index or the cluster.
+const INDEX_ERRORS: [&str; 6] = [
     "index_creation_exception",
     "invalid_alias_name_exception",
     "invalid_index_name_exception",
     "resource_already_exists_exception",
     "routing_missing_exception",
     "validation_exception",
-    "more than one index associated",
-    "maximum shards open",
-    "no write index",
-    "op_type of create",
-    "pipeline with id",
+];
+/// Others have only the type of an illegal argument. Their reasons begin with these words. A reason can quote the document, but never
+/// begins with it.
+const INDEX_REASONS: [&str; 7] = [
+    "alias [",
+    "Alias [",
     "Document ID is not supported",
+    "no write index",
+    "only write ops with an op_type of create",
+    "pipeline with id",
+    "Validation Failed: 1: this action would add",
+];
+/// The causes with which the k-NN plugin fails the parsing of each document while it lacks memory. Older versions have no type for it.
+const BREAKERS: [&str; 2] = [
+    "circuit_breaking_exception",
+    "knn_circuit_breaker_exception",
+];
+const OLD_BREAKER_REASON: &str = "Indexing knn vector fields is rejected";
+/// What the processors of an ingest pipeline throw at a document that they cannot handle. These have the status 500.
+const PROCESSOR_ERRORS: [&str; 7] = [
+    "array_index_out_of_bounds_exception",
+    "class_cast_exception",
+    "fail_processor_exception",
+    "find_match",
+    "index_out_of_bounds_exception",
+    "null_pointer_exception",
+    "string_index_out_of_bounds_exception",
+];
+/// A document that an ingest pipeline cannot parse, such as one with a name twice, fails the whole request or all of its items.
+const PARSE_ERRORS: [&str; 3] = [
+    "json_parse_exception",
+    "parse_exception",
+    "x_content_parse_exception",
 ];
 
 #[derive(Deserialize)]
@@ -48,8 +74,8 @@ pub(super) fn results(
 ) -> Result<Vec<Result<(), DeliveryError>>, DeliveryError> {
     if !response.status.is_success() {
         return Err(match response.failure() {
-            // A bad document fails in its own item.
-            DeliveryError::Record(Rejection::Unknown(message)) => {
+            // Any other fault of a document fails its own item.
+            DeliveryError::Record(Rejection::Unknown(message)) if !is_parse_failure(response) => {
                 DeliveryError::Configuration(format!("{message}: check url and index"))
             }
             failure => failure,
@@ -65,12 +91,33 @@ pub(super) fn results(
             ))
         })?;
     let items = bulk.items.iter().flatten();
+    let mut unparsed = items
+        .clone()
+        .filter(|(_, item)| PARSE_ERRORS.contains(&kind_of(&item.error)));
+    if let Some((_, first)) = unparsed.next()
+        && unparsed.any(|(_, other)| other.error == first.error)
+    {
+        return Err(DeliveryError::rejected(first.message()));
+    }
     Ok(items.map(|(action, item)| item.result(action)).collect())
+}
+
+fn is_parse_failure(response: &HttpResponse) -> bool {
+    let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    PARSE_ERRORS.contains(&kind_of(&body["error"]))
+}
+
+fn kind_of(error: &Value) -> &str {
+    error["type"].as_str().unwrap_or_default()
+}
+
+fn reason_of(error: &Value) -> &str {
+    error["reason"].as_str().unwrap_or_default()
 }
 
 impl Item {
     fn result(&self, action: &str) -> Result<(), DeliveryError> {
-        let kind = self.error["type"].as_str().unwrap_or_default();
+        let kind = kind_of(&self.error);
         match (action, self.status, kind) {
             // The document is there from an earlier attempt, or there is nothing to delete.
             (_, 200..300, _)
@@ -79,12 +126,7 @@ impl Item {
             (_, 409, "version_conflict_engine_exception") => return Err(DeliveryError::Superseded),
             _ => {}
         }
-        let reasons = [&self.error["reason"], &self.error["caused_by"]["reason"]];
-        let reasons: Vec<&str> = reasons.into_iter().filter_map(Value::as_str).collect();
-        let message = shorten(format!("{kind}: {}", reasons.join(": ")).as_bytes());
-        // The reason of a mapping error quotes the document, which may contain any text.
-        let is_about_index =
-            !kind.contains("pars") && INDEX_ERRORS.iter().any(|text| message.contains(text));
+        let message = self.message();
         Err(match (self.status, kind) {
             // With 429, the block is that of a full disk, and ends by itself.
             (_, "index_closed_exception") | (403, "cluster_block_exception") => {
@@ -96,13 +138,41 @@ impl Item {
             (_, "cluster_block_exception") => {
                 DeliveryError::Target(format!("{message} (index {})", self.index))
             }
-            (400, _) if !is_about_index => DeliveryError::rejected(message),
-            // An ingest pipeline has rejected the document.
-            (_, "fail_processor_exception") => DeliveryError::rejected(message),
+            _ if self.has_tripped_breaker() => DeliveryError::Target(message),
+            (400, _) if !self.is_about_index() => DeliveryError::rejected(message),
+            (500, _) if PROCESSOR_ERRORS.contains(&kind) => DeliveryError::rejected(message),
             (400 | 401 | 403 | 404, _) => DeliveryError::Configuration(format!(
                 "{message}: check the index and the permissions"
             )),
+            // An error without a shard may be that of another processor.
+            (500, _) if self.error["shard"].is_null() => {
+                DeliveryError::Target(message).unexplained()
+            }
             _ => DeliveryError::Target(message),
+        })
+    }
+
+    fn message(&self) -> String {
+        let reasons = [&self.error["reason"], &self.error["caused_by"]["reason"]];
+        let reasons: Vec<&str> = reasons.into_iter().filter_map(Value::as_str).collect();
+        shorten(format!("{}: {}", kind_of(&self.error), reasons.join(": ")).as_bytes())
+    }
+
+    fn is_about_index(&self) -> bool {
+        let reason = reason_of(&self.error);
+        match kind_of(&self.error) {
+            "illegal_argument_exception" => {
+                INDEX_REASONS.iter().any(|start| reason.starts_with(start))
+            }
+            kind => INDEX_ERRORS.contains(&kind),
+        }
+    }
+
+    fn has_tripped_breaker(&self) -> bool {
+        let mut causes = std::iter::successors(Some(&self.error), |error| error.get("caused_by"));
+        causes.any(|cause| match kind_of(cause) {
+            "illegal_state_exception" => reason_of(cause).starts_with(OLD_BREAKER_REASON),
+            kind => BREAKERS.contains(&kind),
         })
     }
 }
@@ -186,6 +256,22 @@ mod tests {
                 "",
                 "configuration",
             ),
+            (
+                "create",
+                400,
+                "illegal_argument_exception",
+                "Provided Grok expressions do not match field value: [validation_exception no write index]",
+                "record",
+            ),
+            (
+                "create",
+                400,
+                "strict_dynamic_mapping_exception",
+                "pipeline with id",
+                "record",
+            ),
+            ("create", 500, "find_match", "", "record"),
+            ("create", 500, "exception", "find_match", "unexplained"),
             ("create", 400, "index_closed_exception", "closed", "held"),
             ("create", 403, "cluster_block_exception", "", "held"),
             ("create", 429, "cluster_block_exception", "", "target"),
@@ -206,9 +292,52 @@ mod tests {
                 Err(DeliveryError::Configuration(_)) => "configuration",
                 Err(DeliveryError::Superseded) => "conflict",
                 Err(DeliveryError::Held { .. }) => "held",
+                Err(DeliveryError::Unexplained { .. }) => "unexplained",
                 Err(_) => "target",
             };
             assert_eq!(class, expected, "{action} {status} {kind}");
+        }
+    }
+
+    fn failing(error: &Value, count: usize) -> HttpResponse {
+        let items = vec![json!({ "create": { "status": 400, "error": error } }); count];
+        HttpResponse::of(200, &json!({ "items": items }).to_string())
+    }
+
+    #[test]
+    fn a_tripped_breaker_blames_no_document() {
+        for (kind, reason, is_outage) in [
+            ("knn_circuit_breaker_exception", "", true),
+            ("illegal_state_exception", OLD_BREAKER_REASON, true),
+            (
+                "illegal_state_exception",
+                "Can't get text on a START_OBJECT",
+                false,
+            ),
+            ("number_format_exception", OLD_BREAKER_REASON, false),
+        ] {
+            let cause = json!({ "type": kind, "reason": reason });
+            let error = json!({ "type": "mapper_parsing_exception", "caused_by": cause });
+            let results = results(&failing(&error, 1), 1).expect("items");
+            assert_eq!(
+                matches!(results[0], Err(DeliveryError::Target(_))),
+                is_outage,
+                "{cause}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_document_that_fails_its_whole_request_is_searched_for() {
+        let error =
+            json!({ "type": "parse_exception", "reason": "Failed to parse content to map" });
+        let of_request = HttpResponse::of(400, &json!({ "error": error }).to_string());
+        for response in [failing(&error, 3), of_request] {
+            let failure = results(&response, 3);
+            assert!(matches!(
+                failure,
+                Err(DeliveryError::Record(Rejection::Unknown(_)))
+            ));
         }
     }
 }

@@ -5,7 +5,9 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anabranch_crds::pipe::Mapping;
-use anabranch_pipes_records::mapping::{ChangeEvent, ChangeKind, Column, DataType, Mapper, Value};
+use anabranch_pipes_records::mapping::{
+    ChangeEvent, ChangeKind, Column, DataType, Mapper, UnmappedFields, Value,
+};
 use anabranch_pipes_records::{ChangeError, DeliveryError, RecordError, UserRecord};
 
 use super::event_fields::{EventColumn, EventFields};
@@ -28,7 +30,7 @@ pub(super) struct TableColumn {
 #[derive(Debug)]
 pub(super) struct Table {
     /// The quoted name.
-    name: String,
+    pub name: String,
     /// Changes with the columns. No other table in the process has the same version.
     pub version: u64,
     pub columns: Vec<TableColumn>,
@@ -70,7 +72,7 @@ pub(super) struct Row {
     /// The deletion that comes first, if the record changes the key of its row.
     former: Option<Box<Self>>,
     /// The error if the table lacks the row. `None` if it may.
-    if_missing: Option<ChangeError>,
+    pub if_missing: Option<ChangeError>,
     pub unmapped: Vec<Cow<'static, str>>,
 }
 
@@ -92,7 +94,10 @@ impl Table {
         upsert: Option<&Upsert>,
     ) -> Result<Self, DeliveryError> {
         let all = columns.iter().map(typed).collect();
-        let mapper = Mapper::for_database(all, mapping);
+        let mut mapper = Mapper::for_database(all, mapping)?;
+        if upsert.is_some() {
+            mapper = mapper.for_updates();
+        }
         let key = upsert
             .map(|upsert| Key::new(&columns, &upsert.key, mapping))
             .transpose()?;
@@ -101,7 +106,7 @@ impl Table {
         Ok(Self {
             name: name.to_owned(),
             version: VERSIONS.fetch_add(1, Ordering::Relaxed),
-            mapper: mapper.map_err(|error| DeliveryError::Configuration(error.to_string()))?,
+            mapper,
             event_fields: event_key.map(|key| event_fields(&columns, key, mapping)),
             key,
             columns,
@@ -254,8 +259,18 @@ impl Table {
             .iter()
             .flat_map(|row| row.former.as_deref().into_iter().chain([*row]))
             .collect();
-        let mut rows = all.as_slice();
-        let mut statements = Vec::new();
+        let statements = self.runs(&all).into_iter().map(|run| Statement {
+            sql: self.sql(run, "$1::json"),
+            rows: json_list(run),
+            row_count: run.len(),
+            if_missing: run[0].if_missing.clone(),
+        });
+        statements.collect()
+    }
+
+    /// Divides rows into runs that can share a statement.
+    pub(super) fn runs<'a>(&self, mut rows: &'a [&'a Row]) -> Vec<&'a [&'a Row]> {
+        let mut runs = Vec::new();
         while let Some(first) = rows.first() {
             // A statement can update a row only once.
             let mut keys = HashSet::new();
@@ -264,15 +279,10 @@ impl Table {
                 self.is_alike(first, row) && (!updates || keys.insert(&row.key))
             });
             let (run, rest) = rows.split_at(run.count());
-            statements.push(Statement {
-                sql: self.sql(first.change, run),
-                rows: json_list(run),
-                row_count: run.len(),
-                if_missing: first.if_missing.clone(),
-            });
+            runs.push(run);
             rows = rest;
         }
-        statements
+        runs
     }
 
     /// Says what happens to the rows, as in `insert it into "clicks" (page)`.
@@ -311,7 +321,8 @@ impl Table {
         columns.filter(|(index, _)| rows.iter().any(|row| row.has_value[*index]))
     }
 
-    fn sql(&self, change: Change, rows: &[&Row]) -> String {
+    /// The statement for a run of rows. `source` is the expression with their JSON list.
+    pub(super) fn sql(&self, rows: &[&Row], source: &str) -> String {
         let table = &self.name;
         let key = self.key.as_ref().map_or(&[][..], |key| &key.columns);
         let mut names = vec![];
@@ -338,7 +349,7 @@ impl Table {
         let names = names.join(", ");
         // Unlike `json_populate_recordset`, it gives no NULL to the other columns, which a domain can forbid.
         let given = format!(
-            "SELECT {} FROM json_to_recordset($1::json) AS given ({})",
+            "SELECT {} FROM json_to_recordset({source}) AS given ({})",
             values.join(", "),
             types.join(", ")
         );
@@ -353,7 +364,7 @@ impl Table {
             .map(|name| format!("stored.{name} = given.{name}"))
             .collect();
         let matching = format!("({given}) AS given WHERE {}", equal.join(" AND "));
-        match change {
+        match rows[0].change {
             Change::Insert => format!("INSERT INTO {table} ({names}) {given}"),
             Change::Upsert => {
                 let action = if others.is_empty() {
@@ -362,7 +373,7 @@ impl Table {
                     format!("UPDATE SET {}", assignments("excluded"))
                 };
                 format!(
-                    "INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE {given} ON CONFLICT ({}) DO {action}",
+                    "INSERT INTO {table} AS stored ({names}) OVERRIDING SYSTEM VALUE {given} ON CONFLICT ({}) DO {action}",
                     keys.join(", ")
                 )
             }
@@ -384,6 +395,46 @@ impl Table {
                     same.concat()
                 )
             }
+        }
+    }
+
+    /// The columns of a run of rows, with types that only parse their values. A domain could fail for other reasons.
+    pub(super) fn base_types(&self, rows: &[&Row]) -> String {
+        let columns = self.used(rows).map(|(_, column)| {
+            let given = self.given_type(column);
+            let is_converted = given != column.sql_type;
+            let base = if is_converted {
+                given
+            } else {
+                &column.base_type
+            };
+            format!("{} {base}", quote(&column.name))
+        });
+        columns.collect::<Vec<_>>().join(", ")
+    }
+
+    /// The names of the columns whose default none of the rows uses.
+    pub(super) fn given_by_all(&self, rows: &[&Row]) -> Vec<&str> {
+        let is_given = |row: &&Row, index: usize| {
+            row.has_value[index] || matches!(row.change, Change::Update | Change::Delete)
+        };
+        let columns = self.columns.iter().enumerate();
+        columns
+            .filter(|(index, _)| rows.iter().all(|row| is_given(row, *index)))
+            .map(|(_, column)| column.name.as_str())
+            .collect()
+    }
+
+    /// Counts the fields and the columns of a row that have not met.
+    pub(super) fn count(&self, row: &Row, unmapped: &UnmappedFields) {
+        unmapped.count(&row.unmapped);
+        if row.change != Change::Delete {
+            let stand_ins = [Value::Missing, Value::Null];
+            let values = row
+                .has_value
+                .iter()
+                .map(|has| &stand_ins[usize::from(*has)]);
+            unmapped.count_values(&self.mapper, values);
         }
     }
 
@@ -424,6 +475,14 @@ fn json_list(rows: &[&Row]) -> String {
 }
 
 impl Row {
+    pub(super) fn json(&self) -> &str {
+        std::str::from_utf8(&self.json).expect("the mapping writes UTF-8")
+    }
+
+    pub(super) fn changes_key(&self) -> bool {
+        self.former.is_some()
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let names = self
             .unmapped

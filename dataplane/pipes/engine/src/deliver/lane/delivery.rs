@@ -12,9 +12,9 @@ use anabranch_pipes_records::{Confirmation, DeliveryError, Rejection, UserRecord
 use tokio::time::Instant;
 
 use super::{Lane, Output};
-use crate::dead_letters::Stage;
 use crate::model::retry::{FailureCondition, Part, RETRY_BACKOFF, Step, halves};
 use crate::run::Run;
+use crate::run::give_up::GivenUp;
 use crate::tasks::Stop;
 
 pub(super) struct Delivery<'a> {
@@ -27,6 +27,10 @@ pub(super) struct Delivery<'a> {
     is_in_order: bool,
     /// Whether a part is bisected whatever its error is. A skip sets this for the rest of the batch.
     is_bisecting: bool,
+    /// Records whose dead letters are not written yet.
+    given_up: Vec<GivenUp>,
+    /// When the first pause of the part began that is being retried, in milliseconds since 1970.
+    pausing_since: Option<i64>,
 }
 
 impl<'a> Delivery<'a> {
@@ -38,6 +42,8 @@ impl<'a> Delivery<'a> {
             backoff: RETRY_BACKOFF,
             is_in_order: true,
             is_bisecting: false,
+            given_up: Vec::new(),
+            pausing_since: None,
         }
     }
 
@@ -45,12 +51,19 @@ impl<'a> Delivery<'a> {
         while let Some(step) = self.steps.pop() {
             let mut part = match step {
                 Step::DeadLetter(part, condition) => {
-                    self.dead_letter(&part, condition).await?;
+                    self.give_up(part, condition).await?;
                     continue;
                 }
-                _ if self.run.tasks.stop.is_cancelled() => return Err(Stop::Stopped),
-                Step::Send(part) => part,
+                _ if self.run.tasks.stop.is_cancelled() => {
+                    self.write_letters().await?;
+                    return Err(Stop::Stopped);
+                }
+                Step::Send(part) => self.within_limit(part),
                 Step::Retry(part) => {
+                    self.write_letters().await?;
+                    if part.verdict.rejections == 1 {
+                        self.pausing_since = Some(self.run.services.now());
+                    }
                     let record = self.lane.first_of(&part);
                     self.run
                         .blocked(self.lane.place, record, &part.verdict.reason);
@@ -66,7 +79,28 @@ impl<'a> Delivery<'a> {
                 None => self.send(part).await?,
             }
         }
-        Ok(())
+        self.write_letters().await
+    }
+
+    /// Whether a request that may have taken effect can be repeated in other bounds. Files and HTTP endpoints know it only as a whole.
+    fn may_divide(&self) -> bool {
+        let confirmation = self.run.capabilities.confirmation;
+        matches!(self.lane.output, Output::Transform(..))
+            || matches!(
+                confirmation,
+                Confirmation::Response | Confirmation::Checkpoint
+            )
+    }
+
+    /// Leaves the records beyond the limit of the lane to the next step.
+    fn within_limit(&mut self, mut part: Part<UserRecord>) -> Part<UserRecord> {
+        let limit = self.lane.part_limit.records_max();
+        if part.records.len() <= limit {
+            return part;
+        }
+        let first = part.take_first(limit);
+        self.send_next(part);
+        first
     }
 
     fn send_next(&mut self, part: Part<UserRecord>) {
@@ -99,22 +133,45 @@ impl<'a> Delivery<'a> {
         })
     }
 
-    async fn dead_letter(
+    /// Collects dead letters, and writes them before the next attempt. If the target stores nothing that would pass them, they wait
+    /// for the next pause or the end of the batch.
+    async fn give_up(
         &mut self,
-        part: &Part<UserRecord>,
+        part: Part<UserRecord>,
         condition: FailureCondition,
     ) -> Result<(), Stop> {
-        let stage = match self.lane.output {
-            Output::Target => self.run.stage_at_target(),
-            Output::Transform(..) => Stage::DECODED,
-        };
-        self.run
-            .dead_letter(self.lane.place, part, condition, stage)
-            .await?;
-        if self.is_in_order {
-            self.lane.pass(&part.records, &self.steps);
+        let pausing_since = self.pausing_since.take();
+        if self.lane.policy().is_exhausted(part.verdict.rejections) {
+            self.lane.waited_since = pausing_since.or(self.lane.waited_since);
         }
+        let stage = self.lane.stage();
+        self.given_up.push(GivenUp {
+            part,
+            condition,
+            stage,
+        });
         self.backoff.reset();
+
+        let may_wait = matches!(self.lane.output, Output::Target)
+            && self.run.capabilities.confirmation == Confirmation::Response
+            && self.run.outputs.dead_letters.is_some()
+            && !self.run.calls_function();
+        match self.steps.last() {
+            Some(Step::DeadLetter(..)) => {}
+            Some(Step::Send(_)) if may_wait => self.is_in_order = false,
+            _ => self.write_letters().await?,
+        }
+        Ok(())
+    }
+
+    async fn write_letters(&mut self) -> Result<(), Stop> {
+        let given_up = std::mem::take(&mut self.given_up);
+        let lasts = given_up.iter().filter_map(|it| it.part.records.last());
+        let lasts: Vec<UserRecord> = lasts.filter(|_| self.is_in_order).cloned().collect();
+        self.run.dead_letter(self.lane.place, given_up).await?;
+        for last in &lasts {
+            self.lane.pass(last, &self.steps);
+        }
         Ok(())
     }
 
@@ -122,7 +179,11 @@ impl<'a> Delivery<'a> {
     async fn send(&mut self, mut part: Part<UserRecord>) -> Result<(), Stop> {
         self.lane.end_at_record(&mut part.records);
         let sent = Instant::now();
-        let Err(error) = self.lane.call(&part).await? else {
+        let Err(error) = self.lane.call(&mut part).await? else {
+            self.pausing_since = None;
+            self.lane
+                .part_limit
+                .passed(part.records.len(), sent.elapsed());
             self.lane.delivered(&part.records, self.is_in_order, sent);
             self.lane.close_plan();
             self.run.report.clear(self.lane.place);
@@ -154,6 +215,12 @@ impl<'a> Delivery<'a> {
                 }
                 self.after_unexplained(part, &error, failed_before).await?;
             }
+            DeliveryError::Timeout(_) if self.may_divide() => {
+                self.lane
+                    .part_limit
+                    .timed_out(part.records.len(), sent.elapsed());
+                self.wait(part, &error).await?;
+            }
             _ => self.wait(part, &error).await?,
         }
         Ok(())
@@ -161,7 +228,8 @@ impl<'a> Delivery<'a> {
 
     fn after_rejection(&mut self, part: Part<UserRecord>, rejection: Rejection, sent: Instant) {
         self.is_in_order &= !matches!(rejection, Rejection::Only(_));
-        let remainder = self.lane.policy().after_rejection(part, rejection);
+        let age = |record: &UserRecord| self.run.age(record);
+        let remainder = self.lane.policy().after_rejection(part, rejection, &age);
         self.lane
             .delivered(&remainder.delivered, self.is_in_order, sent);
 
@@ -227,6 +295,7 @@ impl<'a> Delivery<'a> {
 
     /// Reports an error that is not known to be about a record, and plans the next attempt after a pause.
     async fn wait(&mut self, part: Part<UserRecord>, error: &DeliveryError) -> Result<(), Stop> {
+        self.write_letters().await?;
         let record = self.lane.first_of(&part);
         self.run
             .outage_at(self.lane.place, record, error, &mut self.backoff)

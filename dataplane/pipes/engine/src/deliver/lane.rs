@@ -353,6 +353,7 @@ impl Lane {
             }
             self.store_plan(records).await?;
         }
+        self.run.wait_for_other_site(records).await?;
         self.run.check_purge().await?;
 
         let files = self.files.clone().unwrap_or_default();

@@ -33,6 +33,7 @@ use crate::progress::ledger::Ledger;
 use crate::read::expiry::OriginTask;
 use crate::replay::discards;
 use crate::replay::orders::Replays;
+use crate::run::other_sites::OtherSites;
 use crate::run::purge::PurgeWatch;
 use crate::run::services::{Outputs, Services};
 use crate::run::standby_gate::StandbyGate;
@@ -351,6 +352,8 @@ impl PipeTask {
             given_up: AtomicU64::new(0),
             standby_gate: StandbyGate::default(),
             purges: Arc::new(PurgeWatch::new(purge.purged_before)),
+            other_sites: (pipe.target.upserts())
+                .then(|| OtherSites::new(self.state.clone(), &pipe.name)),
         }))
     }
 

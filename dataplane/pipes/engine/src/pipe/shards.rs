@@ -23,7 +23,6 @@ use crate::progress::ledger::{InTarget, Resume};
 use crate::read::earlier_discards::EarlierDiscards;
 use crate::read::expiry::{self, Expiry};
 use crate::read::late_copies::LateCopies;
-use crate::read::other_sites::OtherSites;
 use crate::read::repeats::WrittenCopies;
 use crate::read::shard_task::ShardTask;
 use crate::run::{Run, within};
@@ -69,7 +68,6 @@ pub(crate) struct Shards {
     files: Option<FileLane>,
     /// Only a mirror adds to them.
     sightings: Arc<Sightings>,
-    other_sites: Option<Arc<OtherSites>>,
     written: Option<Arc<WrittenCopies>>,
     /// Those of the shards that have not started.
     discarded: BTreeMap<Text, EarlierDiscards>,
@@ -100,8 +98,6 @@ impl Shards {
     ) -> Self {
         let (ended_sender, ended) = mpsc::unbounded_channel();
         Self {
-            other_sites: (run.pipe().target.upserts())
-                .then(|| Arc::new(OtherSites::new(state.clone()))),
             start: StreamStart::new(&run.pipe().stream, start),
             run,
             state,
@@ -127,7 +123,7 @@ impl Shards {
         let progress = self.state.progress(&self.builder.pipe).await?;
         self.discarded =
             EarlierDiscards::load(&self.run, &self.state, &self.builder.stream).await?;
-        self.written = WrittenCopies::find(&self.run, self.other_sites.as_deref(), &self.state)
+        self.written = WrittenCopies::find(&self.run, &self.state)
             .await?
             .map(Arc::new);
         let listed = self.list().await?;
@@ -377,12 +373,7 @@ impl Shards {
                 let resent = closed.clone().and_then(|it| ResentMembers::of(listing, it));
                 let position = self.open(&shard, &resume, stored, expiry.as_ref()).await?;
                 ready.push(Ready {
-                    late_copies: LateCopies::new(
-                        listing,
-                        &position,
-                        self.other_sites.clone(),
-                        self.written.clone(),
-                    ),
+                    late_copies: LateCopies::new(listing, &position, self.written.clone()),
                     shard,
                     resume,
                     position,

@@ -14,10 +14,10 @@ use anabranch_wire::shapes::{Record, Shard};
 
 use crate::dead_letters::Stage;
 use crate::model::retry::{FailureCondition, Part};
-use crate::read::other_sites::{Known, OtherSites};
 use crate::read::repeats::WrittenCopies;
 use crate::run::Run;
 use crate::run::give_up::GivenUp;
+use crate::run::other_sites::Known;
 use crate::status::report::Place;
 use crate::tasks::Stop;
 
@@ -34,8 +34,6 @@ pub(crate) enum Timing {
 
 /// Follows the records of one shard.
 pub(crate) struct LateCopies {
-    /// Only for a pipe that upserts.
-    sites: Option<Arc<OtherSites>>,
     /// `None` until a pipe that upserts has read a copy.
     known: Option<Arc<Known>>,
     written: Option<Arc<WrittenCopies>>,
@@ -47,7 +45,6 @@ impl LateCopies {
     pub(crate) fn new(
         shard: &Shard,
         position: &Position,
-        sites: Option<Arc<OtherSites>>,
         written: Option<Arc<WrittenCopies>>,
     ) -> Self {
         let end_of_second = |text: &str| {
@@ -61,7 +58,6 @@ impl LateCopies {
         };
         let in_parents = end_of_second(&shard.sequence_number_range.starting_sequence_number);
         Self {
-            sites,
             known: None,
             written,
             original_at: passed.max(in_parents).unwrap_or(LocalTime::OLDEST),
@@ -69,8 +65,8 @@ impl LateCopies {
     }
 
     /// Prepares for the records of a response.
-    pub(crate) async fn admit(&mut self, records: &[Record]) -> Result<(), Stop> {
-        if let Some(sites) = &self.sites
+    pub(crate) async fn admit(&mut self, run: &Run, records: &[Record]) -> Result<(), Stop> {
+        if let Some(sites) = &run.other_sites
             && records.iter().any(|record| record.copy_mark.is_some())
         {
             self.known = Some(sites.known().await?);

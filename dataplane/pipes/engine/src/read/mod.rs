@@ -3,6 +3,5 @@
 pub(crate) mod earlier_discards;
 pub(crate) mod expiry;
 pub(crate) mod late_copies;
-pub(crate) mod other_sites;
 pub(crate) mod repeats;
 pub(crate) mod shard_task;

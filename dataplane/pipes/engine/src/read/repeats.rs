@@ -14,7 +14,6 @@ use anabranch_wire::versioned_json::decode;
 use tokio::time::sleep;
 
 use crate::progress::journal::STORE_INTERVAL;
-use crate::read::other_sites::OtherSites;
 use crate::run::{Run, within};
 use crate::state::pipe_state::PipeState;
 use crate::state::stored::key_at_source;
@@ -35,12 +34,8 @@ pub(crate) struct WrittenCopies {
 
 impl WrittenCopies {
     /// `None` unless a failover is under way, and the target proves it.
-    pub(crate) async fn find(
-        run: &Run,
-        sites: Option<&OtherSites>,
-        state: &PipeState,
-    ) -> Result<Option<Self>, Stop> {
-        let (Some(sites), Some(_)) = (sites, run.checkpoint_target()) else {
+    pub(crate) async fn find(run: &Run, state: &PipeState) -> Result<Option<Self>, Stop> {
+        let (Some(sites), Some(_)) = (&run.other_sites, run.checkpoint_target()) else {
             return Ok(None);
         };
         let known = sites.known().await?;

@@ -288,7 +288,7 @@ impl ShardTask {
         let Some(last) = records.last() else {
             return Ok(HandedOver::All);
         };
-        self.late_copies.admit(&records).await?;
+        self.late_copies.admit(&self.run, &records).await?;
         self.count_gap_before(&records);
         self.position = Position::After(last.sequence_number.to_string());
         self.run.report.clear(self.place);

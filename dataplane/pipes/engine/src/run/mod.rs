@@ -1,6 +1,7 @@
 //! A run: what the tasks of a pipe share from its start until it stops or fails.
 
 pub(crate) mod give_up;
+pub(crate) mod other_sites;
 pub(crate) mod purge;
 pub(crate) mod remember;
 pub(crate) mod services;
@@ -21,6 +22,7 @@ use anabranch_pipes_records::{
 };
 use tokio::time::{sleep, timeout};
 
+use self::other_sites::OtherSites;
 use self::purge::PurgeWatch;
 use self::remember::RANGES_MAX;
 use crate::configured::ConfiguredPipe;
@@ -57,6 +59,8 @@ pub(crate) struct Run {
     /// Closes only for a mirror of another Anabranch.
     pub(crate) standby_gate: StandbyGate,
     pub(crate) purges: Arc<PurgeWatch>,
+    /// Only for a pipe that upserts, and not for its replays.
+    pub(crate) other_sites: Option<OtherSites>,
 }
 
 impl Run {

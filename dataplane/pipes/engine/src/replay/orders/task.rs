@@ -133,6 +133,7 @@ async fn attempt(
         given_up: AtomicU64::new(rejected),
         standby_gate: StandbyGate::default(),
         purges: Arc::clone(&live.purges),
+        other_sites: None,
     });
     tasks.spawn(store_periodically(Arc::clone(&run)));
 

@@ -319,7 +319,7 @@ def test_records_that_expire_at_the_source_are_reported(tmp_path):
         mirror.write()
         server.start()
         mirror.wait_for_copies()
-        mirror.wait_for("may have expired before the mirror read them", "LastError")
+        mirror.wait_for(f"1 records of {SHARD} expired or were purged", "LastError")
         assert re.search(rf'anabranch_pipe_records_expired_total\{{pipe="{mirror.name}"\}} [1-9]', server.metrics())
         for checkpoint in (processed, "TRIM_HORIZON"):
             refused = imported(mirror, tmp_path, scan({SHARD: checkpoint}))

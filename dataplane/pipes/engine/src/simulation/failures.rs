@@ -137,12 +137,9 @@ fn rejected_records_are_discarded_and_a_replay_undoes_that() {
     with_rejections(async |mut simulation| {
         let bad = Fate::FailsSend;
         let good = Fate::Good;
-        put(
-            &mut simulation,
-            0,
-            &[bad, Fate::Filtered, bad, good, Fate::FailsCheck, good],
-        )
-        .await;
+        put(&mut simulation, 0, &[bad, Fate::Filtered, bad, good]).await;
+        // The check runs ahead of the lane, so its discard could otherwise end the range of the first two.
+        put(&mut simulation, 0, &[Fate::FailsCheck, good]).await;
         assert_eq!(simulation.delivered(), [3, 5]);
         assert_eq!((ranges(&simulation), waiting(&simulation)), (2, 3));
         assert_eq!(simulation.check_positions(), Ok(()));

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{ColumnSource, Mapping, Metadata, S3Target};
 use anabranch_pipes_records::json::Node;
-use anabranch_pipes_records::mapping::{Column, Columns, DataType, FieldPath, UnmappedFields};
+use anabranch_pipes_records::mapping::{
+    Column, Columns, DataType, FieldPath, Mapper, UnmappedFields,
+};
 use anabranch_pipes_records::{DeliveryError, RecordError, UserRecord};
 use parking_lot::Mutex;
 use serde_json::json;
@@ -32,6 +34,8 @@ struct Inferred {
     declared: Columns,
     /// The inferred columns that `mapping` gives a path.
     paths: Vec<MappedColumn>,
+    /// Has the declared columns and those of `paths`, which take any value. It checks records before their types are known.
+    named: Mapper,
     mapping: Mapping,
 }
 
@@ -74,7 +78,7 @@ impl ParquetColumns {
         let declared = Columns::new(declared);
         let stored = load(&*states, &declared).await?;
         let is_inferred = |name: &String| declared.ignoring_case(name).is_none();
-        let paths = mapping
+        let paths: Vec<_> = mapping
             .iter()
             .filter(|(name, _)| is_inferred(name))
             .map(|(name, source)| MappedColumn {
@@ -82,6 +86,10 @@ impl ParquetColumns {
                 path: FieldPath::new(source.field.as_ref().unwrap_or(name)),
             })
             .collect();
+        let untyped = paths
+            .iter()
+            .map(|it| Column::optional(&it.name, DataType::Json));
+        let named = declared.list().iter().cloned().chain(untyped).collect();
         Ok(Self {
             declared: Arc::new(table(&declared, &InferredColumns::default(), mapping)?),
             inferred: Some(Inferred {
@@ -93,6 +101,7 @@ impl ParquetColumns {
                 states,
                 declared,
                 paths,
+                named: Mapper::for_files(named, mapping)?,
                 mapping: mapping.clone(),
             }),
         })
@@ -103,19 +112,21 @@ impl ParquetColumns {
         record: &mut UserRecord,
         unmapped: &UnmappedFields,
     ) -> Result<(), RecordError> {
-        let mapper = &self.declared.mapper;
         let Some(inferred) = &self.inferred else {
-            return prepare_values(mapper, record, unmapped);
+            return prepare_values(&self.declared.mapper, record, unmapped);
         };
+        let mapper = &inferred.named;
         if mapper.columns().is_empty() {
             return inferred.admit(record.object()?);
         }
 
-        let mut left_out = mapper.any_row(record)?.unmapped;
+        let row = mapper.any_row(record)?;
         if let Ok(root) = record.object() {
             inferred.admit(root)?;
         }
 
+        unmapped.count_values(mapper, &row.values);
+        let mut left_out = row.unmapped;
         left_out.retain(|path| {
             path.split('.')
                 .next()

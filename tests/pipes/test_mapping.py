@@ -5,9 +5,10 @@ from __future__ import annotations
 import gzip
 import json
 from pipes.deliveries import SHARD, Delivery
+from pipes.stand_ins import Request, StandIn
 from pipes.test_conformance import parquet_rows, store  # noqa: F401
 from pipes.test_control import anabranch
-from pipes.test_formats import listed
+from pipes.test_formats import LEASE, listed
 from pipes.test_formats import store as store_state
 
 import duckdb
@@ -78,6 +79,31 @@ def test_a_reader_finds_the_values_of_partitions(delivery, store):
     assert [reason for _, reason in delivery.rejected()] == ["the value of zone is too long for the name of a folder"]
 
 
+def test_a_pipe_from_before_the_guard_keeps_its_folders_when_it_moves(delivery, store, server):
+    store_state(server, {f"lease/{delivery.stream}": LEASE})
+    delivery.put([{"year": 1927}])
+    delivery.start_files(store, {}, **{"from": "2020-01-01T00:00:00Z"})
+    [file] = delivery.wait(delivery.files, 1)
+    assert [it.partition("=")[0] for it in file.parent.relative_to(delivery.folder).parts] == ["year", "month", "day", "hour"]
+
+
+def test_a_transformation_chooses_the_folders(delivery, store):
+    def transform(request: Request):
+        records = json.loads(request.body or '{"records": []}')["records"]
+        keys = [{"partitionKeys": {"airport": name, "unused": "x"}} for name in ("EWR", "a/b", "JFK", "x" * 300)]
+        return 200, {}, {"records": [it | {"result": "Ok", "metadata": keys[at]} for at, it in enumerate(records)]}
+
+    delivery.put([{"id": 0}, '{"id": 1}{"id": 2}', {"id": 3, "airport": "LGA"}, {"id": 4}])
+    with StandIn(transform) as function:
+        port = int(function.url.rpartition(":")[2])
+        delivery.start_files(store, {"compression": "None", "partitionBy": ["airport"]}, transform={"port": port})
+        delivery.wait(lambda: lines(delivery), 5)
+    found = {json.loads(line)["id"]: file.parent.name for file in delivery.files() for line in file.read_text().splitlines()}
+    assert found == {0: "airport=EWR", 1: "airport=a%2Fb", 2: "airport=a%2Fb"}
+    hidden, long = sorted(reason for _, reason in delivery.rejected())
+    assert "the field airport differs from the folder" in hidden and "too long" in long
+
+
 def test_no_record_stops_inferred_files_and_types_outlast_a_restart(delivery, store):
     odd = ['{"id":2,"empty":{}}', '{"id":3,"page":{"a":1}}', '{"id":4,"page":[1]}', '{"id":5,"items":[null,{"a":1}]}']
     broken = [rb'{"id":6,"page":"\ud83d"}', b'{"id":7,"page":"caf\xe9"}']
@@ -99,18 +125,15 @@ def test_no_record_stops_inferred_files_and_types_outlast_a_restart(delivery, st
     assert {row["id"]: row["count"] for row in delivery.wait(lambda: parquet_rows(delivery), 10)}[10] == 1.5
 
 
-def test_an_inferred_column_widens_from_the_next_file_on_and_says_so(delivery, store, server):
-    for total, price in enumerate(["10", "10.49", "11", "12345678901234567.89"], start=1):
-        delivery.put([f'{{"id":{total},"price":{price}}}'])
-        process = delivery.start_files(store, {"format": "Parquet"}, retry={}, onFailure=None)
+def test_an_inferred_column_keeps_its_type_and_rejects_what_it_would_round(delivery, store):
+    for total, price in enumerate([10, 19.99, 11.0], start=1):
+        delivery.put([{"price": price}])
+        process = delivery.start_files(store, {"format": "Parquet"})
         delivery.wait(lambda: parquet_rows(delivery), total)
-        if price == "10.49":
-            eventually(lambda: "from bigint to double" in json.dumps(listed(server, delivery.stream)), what="the change")
-            together = f"SELECT price FROM read_parquet('{delivery.folder}/**/*.parquet', union_by_name = true) ORDER BY id"
-            assert duckdb.sql(together).fetchall() == [(10,), (10.49,)]
         process.stop()
-    prices = [duckdb.sql(f"SELECT price FROM '{file}'").fetchall()[0][0] for file in delivery.files()]
-    assert [repr(it) for it in prices] == ["10", "10.49", "11.0", "'12345678901234567.89'"]
+    assert duckdb.sql(f"SELECT price FROM '{delivery.folder}/**/*.parquet' ORDER BY price").fetchall() == [(10,), (11,)]
+    [(_, reason)] = delivery.rejected()
+    assert reason.startswith("19.99 does not fit the column price") and "set columns" in reason
 
 
 def test_a_pending_file_of_an_unversioned_plan_is_not_written_again_under_a_new_path(delivery, store, kinesis, server):

@@ -556,8 +556,14 @@ impl PipePreview {
         let mut changed = Vec::new();
         for (record, result) in records.iter().zip(results) {
             match result {
-                Transformed::Data(data) => {
-                    changed.extend(self.intake.split_transformed(record, data));
+                Transformed::Data {
+                    data,
+                    folder_values,
+                } => {
+                    for mut piece in self.intake.split_transformed(record, data) {
+                        piece.record.folder_values.clone_from(&folder_values);
+                        changed.push(piece);
+                    }
                 }
                 Transformed::Dropped => {}
                 Transformed::Failed(reason) => return Err(DeliveryError::rejected(reason)),

@@ -30,5 +30,6 @@ pub use record::{
 };
 pub use record_error::{ChangeError, RecordError, ValueProblem};
 pub use target::{
-    Capabilities, CommitGate, Confirmation, GateAnswer, Target, Transform, Transformed, Unit,
+    Capabilities, CommitGate, Confirmation, FolderValues, GateAnswer, Target, Transform,
+    Transformed, Unit,
 };

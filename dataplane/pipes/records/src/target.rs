@@ -1,8 +1,10 @@
 //! What the engine needs of a target and of a transformation. Implementations know nothing of the engine.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_wire::Blob;
@@ -179,10 +181,25 @@ pub trait Transform: Debug + Send + Sync {
     async fn transform(&self, batch: &Batch<'_>) -> Result<Vec<Transformed>, DeliveryError>;
 }
 
+/// The values of folders, by the names in `partitionBy`.
+pub type FolderValues = BTreeMap<String, String>;
+
 /// What a transformation has made of one user record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Transformed {
-    Data(Blob),
+    Data {
+        data: Blob,
+        folder_values: Option<Arc<FolderValues>>,
+    },
     Dropped,
     Failed(String),
+}
+
+impl From<Blob> for Transformed {
+    fn from(data: Blob) -> Self {
+        Self::Data {
+            data,
+            folder_values: None,
+        }
+    }
 }

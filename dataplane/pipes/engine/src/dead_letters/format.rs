@@ -1,10 +1,12 @@
 //! Writes the failure record of AWS Lambda, and turns one that [`anabranch_pipe_api::failure_record`] has parsed into user records. Pure.
 
+use std::sync::Arc;
+
 use anabranch_client::rfc3339;
 use anabranch_pipe_api::dead_letters::{id_from_parts, letter_id};
 use anabranch_pipe_api::failure_record::{self, FailureRecord, Fragment};
 use anabranch_pipes_records::json::write_string;
-use anabranch_pipes_records::{Batch, UserRecord};
+use anabranch_pipes_records::{Batch, FolderValues, UserRecord};
 use anabranch_pipes_targets::{function_arn, kinesis_event};
 use anabranch_wire::{Text, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -76,6 +78,9 @@ struct Extension {
     stage: Stage,
     /// `part`, `piece` and `kept_before` of each record, from which a target makes its ID.
     parts: Vec<Numbering>,
+    /// [`UserRecord::folder_values`] of each record, if one has them, so that a replay writes it to the same folder.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    folders: Vec<Option<FolderValues>>,
 }
 
 /// Stored as the list `[part, piece, kept_before]`.
@@ -127,11 +132,14 @@ fn members(batch: &Batch<'_>, failure: Failure<'_>) -> String {
         reason = reason.chars().take(REASON_CHARS_MAX).collect();
     }
     let parts = batch.records.iter();
+    let folders = parts.clone().map(|it| it.folder_values.as_deref().cloned());
+    let has_folders = parts.clone().any(|it| it.folder_values.is_some());
     let extension = Extension {
         stage: failure.stage,
         parts: parts
             .map(|record| Numbering(record.part, record.piece, record.kept_before))
             .collect(),
+        folders: folders.filter(|_| has_folders).collect(),
     };
     format!(
         concat!(
@@ -156,7 +164,7 @@ fn members(batch: &Batch<'_>, failure: Failure<'_>) -> String {
         last_arrival = arrival(batch.records.last()),
         size = batch.records.len(),
         stream = quoted(&batch.source.stream_arn),
-        extension = serde_json::to_string(&extension).expect("numbers and booleans"),
+        extension = serde_json::to_string(&extension).expect("the keys of its maps are strings"),
     )
 }
 
@@ -172,6 +180,7 @@ impl From<FailureRecord> for DeadLetter {
         let extension: Extension = serde_json::from_value(failure.extension).unwrap_or_default();
         let shard = Text::from(failure.shard_id);
         let mut parts = extension.parts.into_iter();
+        let mut folders = extension.folders.into_iter();
         let records = failure.records.into_iter().map(|record| {
             let Numbering(part, piece, kept_before) = parts.next().unwrap_or_default();
             UserRecord {
@@ -183,6 +192,7 @@ impl From<FailureRecord> for DeadLetter {
                 kept_before,
                 partition_key: Some(Text::from(record.partition_key)),
                 data: record.data,
+                folder_values: folders.next().flatten().map(Arc::new),
                 ..UserRecord::default()
             }
         });
@@ -232,6 +242,7 @@ mod tests {
             shard: Text::from("shardId-000000000001"),
             sequence_number: Text::from("4959"),
             part: 3,
+            folder_values: Some(FolderValues::from([("zone".into(), "a".into())]).into()),
             approximate_arrival_timestamp: Some(Timestamp(1_766_000_000_123)),
             partition_key: Some(Text::from("\"é")),
             data: Blob::from((0..=250).cycle().take(2 << 20).collect::<Vec<u8>>()),
@@ -255,7 +266,12 @@ mod tests {
         };
         let facts = |it: &UserRecord| {
             let place = (it.shard.clone(), it.id(), it.arrival_millis());
-            (place, it.partition_key.clone(), it.data.clone())
+            (
+                place,
+                it.partition_key.clone(),
+                it.data.clone(),
+                it.folder_values.clone(),
+            )
         };
         assert!(
             letter

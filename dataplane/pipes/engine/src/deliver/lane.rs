@@ -528,7 +528,16 @@ async fn transform_batch(
     for (offset, (record, result)) in batch.records.iter().zip(results).enumerate() {
         let mut pieces = match result {
             Transformed::Failed(_) if is_given_up => continue,
-            Transformed::Data(data) => feeder.run.intake.split_transformed(record, data),
+            Transformed::Data {
+                data,
+                folder_values,
+            } => {
+                let mut pieces = feeder.run.intake.split_transformed(record, data);
+                for piece in &mut pieces {
+                    piece.record.folder_values.clone_from(&folder_values);
+                }
+                pieces
+            }
             Transformed::Dropped => {
                 feeder.run.report.filtered(1);
                 Vec::new()

@@ -312,11 +312,15 @@ impl Drop for Account {
 pub(crate) fn memory(record: &UserRecord) -> usize {
     // The sequence number, a typical partition key, the entry in the ledger, and the headers of these allocations.
     const OVERHEAD: usize = 320;
+    // One node of a map, with typical names and values.
+    const FOLDERS: usize = 700;
     let prepared = record
         .prepared
         .as_ref()
         .map_or(0, |prepared| prepared.bytes);
-    size_of::<UserRecord>() + OVERHEAD + record.data.len() + record.parsed.memory_bytes() + prepared
+    let folders = record.folder_values.as_ref().map_or(0, |_| FOLDERS);
+    let parts = record.data.len() + record.parsed.memory_bytes() + prepared + folders;
+    size_of::<UserRecord>() + OVERHEAD + parts
 }
 
 #[cfg(test)]

@@ -386,14 +386,14 @@ impl Transform for Simulated {
                 Fate::Doubled => {
                     let id = first.id + 1;
                     let both = format!("{}\n{}", json!(first), json!(Document { id, ..first }));
-                    Transformed::Data(Blob::from(both.into_bytes()))
+                    Transformed::from(Blob::from(both.into_bytes()))
                 }
                 Fate::DoubledWithBadHalf => {
                     let [good, bad] = [(first.id, Fate::Good), (first.id + 1, Fate::FailsSend)]
                         .map(|(id, fate)| json!(Document { id, fate, ..first }));
-                    Transformed::Data(Blob::from(format!("{good}\n{bad}").into_bytes()))
+                    Transformed::from(Blob::from(format!("{good}\n{bad}").into_bytes()))
                 }
-                _ => Transformed::Data(record.data.clone()),
+                _ => Transformed::from(record.data.clone()),
             }
         });
         Ok(results.collect())

@@ -73,7 +73,7 @@ pub(crate) fn open_transform(
 ) -> Option<Arc<dyn Transform>> {
     let pipe = &configured.pipe;
     let function = FunctionTarget::new(pipe, pipe.transform.as_ref()?, environment);
-    Some(Arc::new(TransformTarget::new(function)))
+    Some(Arc::new(TransformTarget::new(function, &pipe.target)))
 }
 
 async fn has_zero_based_lease(state: &PipeState, pipe: &str) -> Result<bool, DeliveryError> {

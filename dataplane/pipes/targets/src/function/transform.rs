@@ -4,8 +4,9 @@
 
 use std::collections::HashMap;
 
+use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, Transform, Transformed, UserRecord, shorten,
+    Batch, Capabilities, DeliveryError, FolderValues, Transform, Transformed, UserRecord, shorten,
 };
 use anabranch_wire::{Blob, Timestamp};
 use async_trait::async_trait;
@@ -18,10 +19,24 @@ use super::target::FunctionTarget;
 
 /// The bytes of a record in an event, without its data and its partition key.
 const RECORD_BYTES: usize = 400;
+/// No folder has a longer name.
+const FOLDER_BYTES_MAX: usize = 255;
 
 #[derive(Debug)]
 pub struct TransformTarget {
     function: FunctionTarget,
+    routing: Routing,
+}
+
+/// What the `metadata` of a returned record means for the target of the pipe.
+#[derive(Debug)]
+enum Routing {
+    /// `partitionKeys` has values for these entries of `partitionBy`.
+    Folders(Vec<String>),
+    /// `otfMetadata` must ask for an insertion into this table.
+    /// Source: <https://docs.aws.amazon.com/firehose/latest/dev/apache-iceberg-format-input-record-different.html>
+    Table(String),
+    None,
 }
 
 #[derive(Deserialize)]
@@ -39,11 +54,18 @@ struct ResponseRecord {
     result: Value,
     #[serde(default)]
     data: Value,
+    #[serde(default)]
+    metadata: Value,
 }
 
 impl TransformTarget {
-    pub fn new(function: FunctionTarget) -> Self {
-        Self { function }
+    pub fn new(function: FunctionTarget, target: &Spec) -> Self {
+        let routing = match target {
+            Spec::S3(files) => Routing::Folders(files.partition_by.clone()),
+            Spec::Iceberg(table) => Routing::Table(table.table.clone()),
+            _ => Routing::None,
+        };
+        Self { function, routing }
     }
 }
 
@@ -66,11 +88,15 @@ impl Transform for TransformTarget {
     async fn transform(&self, batch: &Batch<'_>) -> Result<Vec<Transformed>, DeliveryError> {
         let event = transformation_event(batch).to_string();
         let response = self.function.call(batch.source, event.into_bytes()).await?;
-        results(batch.records, &response)
+        results(batch.records, &response, &self.routing)
     }
 }
 
-fn results(records: &[UserRecord], response: &[u8]) -> Result<Vec<Transformed>, DeliveryError> {
+fn results(
+    records: &[UserRecord],
+    response: &[u8],
+    routing: &Routing,
+) -> Result<Vec<Transformed>, DeliveryError> {
     let parsed: Response = serde_json::from_slice(response).map_err(|error| {
         let returned = shorten(response);
         DeliveryError::rejected(format!(
@@ -83,7 +109,7 @@ fn results(records: &[UserRecord], response: &[u8]) -> Result<Vec<Transformed>, 
         results
             .entry(id)
             .and_modify(|first| *first = failed("the function returned this recordId twice"))
-            .or_insert_with(|| record.outcome());
+            .or_insert_with(|| record.outcome(routing));
     }
     let results = records.iter().map(|record| {
         let result = results.remove(record.id().as_str());
@@ -93,10 +119,10 @@ fn results(records: &[UserRecord], response: &[u8]) -> Result<Vec<Transformed>, 
 }
 
 impl ResponseRecord {
-    fn outcome(&self) -> Transformed {
+    fn outcome(&self, routing: &Routing) -> Transformed {
         match (self.result.as_str(), self.data.as_str()) {
             (Some("Ok"), Some(data)) => match STANDARD.decode_to_vec(data) {
-                Ok(data) => Transformed::Data(Blob::from(data)),
+                Ok(data) => routing.route(Blob::from(data), &self.metadata),
                 Err(_) => failed("the function returned data that is not Base64"),
             },
             (Some("Ok"), None) => failed("the function returned Ok without data"),
@@ -107,6 +133,52 @@ impl ResponseRecord {
             }
         }
     }
+}
+
+impl Routing {
+    fn route(&self, data: Blob, metadata: &Value) -> Transformed {
+        match self {
+            Self::Folders(names) => {
+                let values = folder_values(names, &metadata["partitionKeys"]);
+                if values.values().any(|value| value.len() > FOLDER_BYTES_MAX) {
+                    return failed(
+                        "the function returned a partition key that is too long for the name of a folder",
+                    );
+                }
+                Transformed::Data {
+                    data,
+                    folder_values: (!values.is_empty()).then(|| values.into()),
+                }
+            }
+            Self::Table(table) if !is_insertion(&metadata["otfMetadata"], table) => {
+                failed(&format!(
+                    "the function returned otfMetadata for something other than an insertion into {table}"
+                ))
+            }
+            Self::Table(_) | Self::None => data.into(),
+        }
+    }
+}
+
+fn folder_values(names: &[String], keys: &Value) -> FolderValues {
+    let values = names.iter().filter_map(|name| match &keys[name] {
+        Value::Null => None,
+        Value::String(text) => Some((name.clone(), text.clone())),
+        other => Some((name.clone(), other.to_string())),
+    });
+    values.collect()
+}
+
+/// A member that is missing or empty asks for nothing.
+fn is_insertion(request: &Value, table: &str) -> bool {
+    let (namespace, name) = table.rsplit_once('.').unwrap_or_default();
+    let allows = |member: &str, own: &str| {
+        let asked = request[member].as_str().unwrap_or_default();
+        asked.is_empty() || asked.eq_ignore_ascii_case(own)
+    };
+    allows("operation", "insert")
+        && allows("destinationDatabaseName", namespace)
+        && allows("destinationTableName", name)
 }
 
 fn failed(reason: &str) -> Transformed {
@@ -168,12 +240,39 @@ mod tests {
             ..UserRecord::default()
         });
         let records: Vec<_> = records.collect();
-        let results = results(&records, response.to_string().as_bytes()).expect("results");
-        let data = Transformed::Data(Blob::from(b"a".to_vec()));
+        let results =
+            results(&records, response.to_string().as_bytes(), &Routing::None).expect("results");
+        let data = Transformed::from(Blob::from(b"a".to_vec()));
         let good = [data, Transformed::Dropped, Transformed::Dropped];
         assert_eq!((results.len(), &results[..3]), (9, &good[..]));
         for result in &results[3..] {
             assert!(matches!(result, Transformed::Failed(_)), "{result:?}");
+        }
+    }
+
+    #[test]
+    fn a_record_for_another_table_or_operation_is_not_appended() {
+        let routing = Routing::Table("shop.orders".to_owned());
+        for (request, is_appended) in [
+            (json!(null), true),
+            (
+                json!({ "destinationTableName": "orders", "operation": "insert" }),
+                true,
+            ),
+            (
+                json!({ "destinationDatabaseName": "shop", "operation": "" }),
+                true,
+            ),
+            (json!({ "destinationTableName": "refunds" }), false),
+            (json!({ "destinationDatabaseName": "test" }), false),
+            (json!({ "operation": "delete" }), false),
+        ] {
+            let result = routing.route(Blob::default(), &json!({ "otfMetadata": request }));
+            assert_eq!(
+                matches!(result, Transformed::Data { .. }),
+                is_appended,
+                "{request}"
+            );
         }
     }
 }

@@ -448,7 +448,11 @@ fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
             if stage.is_decoded {
                 vec![record.into()]
             } else if stage.is_transformed {
-                run.intake.split_transformed(&record, record.data.clone())
+                let mut pieces = run.intake.split_transformed(&record, record.data.clone());
+                for piece in &mut pieces {
+                    piece.record.folder_values.clone_from(&record.folder_values);
+                }
+                pieces
             } else {
                 run.intake.split_again(&record, unreadable)
             }

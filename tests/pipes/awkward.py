@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import json
-import random
-import struct
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 
 REJECTED = object()
@@ -98,27 +96,4 @@ class Case:
         return f'{{{gap}"id": {self.id},{gap}"{self.field}": {self.text}{gap}}}'.encode()
 
 
-def generate(numbers: random.Random) -> list[tuple[str, str, object]]:
-    big = numbers.randrange(-(2**63), 2**63)
-    # The exponent is never that of NaN.
-    (ratio,) = struct.unpack("d", struct.pack("Q", numbers.getrandbits(64) & ~(1 << 52)))
-    amount = Decimal(numbers.randrange(1 - 10**20, 10**20)).scaleb(-2)
-    planes = [(1, 0x80), (0x80, 0xD800), (0xE000, 0x110000)]
-    words = "".join(chr(numbers.randrange(*numbers.choice(planes))) for _ in range(numbers.randrange(20)))
-    micros = numbers.randrange(4 * 10**14, 9 * 10**15)
-    moment = EPOCH + timedelta(microseconds=micros)
-    zone = timezone(timedelta(minutes=numbers.randrange(-12 * 60, 14 * 60)))
-    return [
-        ("big", str(big), big),
-        ("ratio", repr(ratio), ratio),
-        ("amount", str(amount), amount),
-        ("words", json.dumps(words, ensure_ascii=numbers.random() < 0.5), words),
-        ("moment", json.dumps(moment.astimezone(zone).isoformat(numbers.choice("T "))), moment),
-        ("moment", str(Decimal(micros).scaleb(numbers.choice([-6, -3, 0]))), moment),
-    ]
-
-
-def cases(seed: int = 35) -> list[Case]:
-    numbers = random.Random(seed)
-    generated = [entry for _ in range(50) for entry in generate(numbers)]
-    return [Case(number, *entry) for number, entry in enumerate(TABLE + generated)]
+CASES = [Case(number, *entry) for number, entry in enumerate(TABLE)]

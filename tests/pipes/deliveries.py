@@ -36,7 +36,8 @@ class Delivery:
         spec = {"stream": self.stream, "batch": {"window": "200ms"}, "to": to, **rejections, **spec}
         secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "store"}, "stringData": KEYS}
         pipe = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "Pipe", "metadata": {"name": self.stream}, "spec": spec}
-        self.manifest = f"{json.dumps(secret)}\n---\n{json.dumps(pipe)}"
+        # YAML has no surrogate pairs.
+        self.manifest = f"{json.dumps(secret)}\n---\n{json.dumps(pipe, ensure_ascii=False)}"
         self.process = self.start_pipe(self.manifest)
         return self.process
 

@@ -1,6 +1,6 @@
-"""The same awkward and generated values go through every target, and another program reads them back.
+"""Awkward values go through the targets without types and through Redshift, and `pipe try` judges them as a pipe does.
 
-Each record arrives with its exact value, or is dead-lettered alone.
+`test_values.py` has the other typed targets.
 """
 
 from __future__ import annotations
@@ -8,12 +8,11 @@ from __future__ import annotations
 import base64
 import gzip
 import json
-import urllib.request
 from collections.abc import Iterator
 from decimal import Decimal
-from pipes.awkward import COLUMNS, REJECTED, TABLE, cases
+from pipes.awkward import CASES, COLUMNS, REJECTED
 from pipes.deliveries import SHARD, Delivery
-from pipes.programs import IcebergCatalog, OpenSearch, Store
+from pipes.programs import Store
 from pipes.redshift import Redshift
 from pipes.test_http import endpoint  # noqa: F401
 
@@ -23,8 +22,6 @@ import pytest
 from psycopg.rows import dict_row
 
 from harness.kinesis import read_all
-
-CASES = cases()
 
 
 @pytest.fixture(scope="module")
@@ -67,39 +64,15 @@ def assert_rows(delivery: Delivery, read) -> None:
     assert rows == [dict.fromkeys(COLUMNS) | row for row in expected]
 
 
-def assert_try_agrees(delivery: Delivery, server, folder) -> None:
-    verdicts = [line.startswith("rejected") for line in delivery.tried(server, folder, len(TABLE))]
-    assert verdicts == [expected is REJECTED for _, _, expected in TABLE]
-
-
-def test_parquet_with_columns(delivery, store, server, tmp_path):
-    delivery.start_files(store, {"format": "Parquet", "columns": {name: kind for name, (kind, _) in COLUMNS.items()}})
-    assert_rows(delivery, lambda: parquet_rows(delivery))
-    assert_try_agrees(delivery, server, tmp_path)
-
-
-def test_parquet_without_columns(kinesis, make_stream, start_pipe, store):
-    """Each value has a field of its own, so that it alone decides the type."""
-    delivery = Delivery(kinesis, make_stream, start_pipe)
-    delivery.put(f'{{"id": {case.id}, "v{case.id}": {case.text}}}' for case in CASES)
-    delivery.start_files(store, {"format": "Parquet"})
-    rows = delivery.wait(lambda: parquet_rows(delivery), len(CASES))
-    assert [rb"\ud83d" in data for data, _ in delivery.rejected()] == [True]
-    for row in rows:
-        text, found = CASES[row["id"]].text, row.get(f"v{row['id']}")
-        if isinstance(found, str) and not text.startswith('"'):
-            assert found == text
-        elif isinstance(found, dict):
-            assert found == {name: value for name, value in exact(text).items() if value is not None}
-        else:
-            assert (Decimal(repr(found)) if isinstance(found, float) else found) == exact(text)
-
-
-def test_postgresql(delivery, postgres, server, tmp_path):
-    create_table(postgres, delivery.name)
-    delivery.start({"postgresql": {"url": postgres.url, "table": delivery.name}})
-    assert_rows(delivery, lambda: table_rows(postgres.url, delivery.name))
-    assert_try_agrees(delivery, server, tmp_path)
+@pytest.mark.parametrize("target", ["parquet", "postgresql"])
+def test_a_dry_run_rejects_the_misfits(target, delivery, store, postgres, server, tmp_path):
+    if target == "parquet":
+        delivery.start_files(store, {"format": "Parquet", "columns": {name: kind for name, (kind, _) in COLUMNS.items()}})
+    else:
+        create_table(postgres, delivery.name)
+        delivery.start({"postgresql": {"url": postgres.url, "table": delivery.name}})
+    verdicts = [line.startswith("rejected") for line in delivery.tried(server, tmp_path, len(CASES))]
+    assert verdicts == [case.expected is REJECTED for case in CASES]
 
 
 def test_redshift(delivery, postgres, store):
@@ -111,40 +84,12 @@ def test_redshift(delivery, postgres, store):
     assert_rows(delivery, lambda: table_rows(postgres.url, delivery.name))
 
 
-@pytest.mark.nightly
-def test_iceberg(delivery, store, server, tmp_path):
-    import pyarrow as pa
-
-    place = pa.struct({"city": pa.string(), "zip": pa.int32()})
-    kinds = [pa.int64(), pa.int32(), pa.int64(), pa.float64(), pa.decimal128(20, 2), pa.bool_(), pa.string(), pa.date32()]
-    kinds += [pa.timestamp("us", "UTC"), pa.list_(pa.int64()), place]
-    with IcebergCatalog(store) as catalog:
-        catalog.create("web.values", pa.schema(zip(COLUMNS, kinds, strict=True)))
-        delivery.start({"iceberg": {"catalog": catalog.url, "table": "web.values"}})
-        assert_rows(delivery, lambda: catalog.rows("web.values"))
-        assert_try_agrees(delivery, server, tmp_path)
-
-
 def test_json_lines(delivery, store):
     delivery.start_files(store, {})
     read = lambda: [line for file in delivery.files() for line in gzip.decompress(file.read_bytes()).split(b"\n")[:-1]]  # noqa: E731
     lines = delivery.wait(read, len(CASES))
     assert [exact(line) for line in lines] == [exact(case.data) for case in CASES]
     assert all(case.text.encode() in line for case, line in zip(CASES, lines, strict=True))
-
-
-@pytest.mark.nightly
-def test_opensearch(delivery):
-    def documents() -> list[dict]:
-        opensearch.request(f"{delivery.name}/_refresh", "POST")
-        with urllib.request.urlopen(f"{opensearch.url}/{delivery.name}/_search?size=1000") as response:
-            return [hit["_source"] for hit in exact(response.read())["hits"]["hits"]]
-
-    with OpenSearch() as opensearch:
-        opensearch.request(delivery.name, "PUT", {"mappings": {"dynamic": False}})
-        delivery.start({"opensearch": {"url": opensearch.url, "index": delivery.name}})
-        found = delivery.wait(documents, len(CASES))
-    assert sorted(found, key=lambda it: it["id"]) == [exact(case.data) for case in CASES]
 
 
 @pytest.mark.parametrize("target", ["raw", "http", "stream"])

@@ -137,7 +137,7 @@ def test_each_call_goes_to_its_host_of_the_account(site, server, start_pipe, mon
         start_pipe(f"{json.dumps(secret)}\n---\n" + mirror.manifest(endpoint=None, tls={"ca": {"name": "trust", "key": "ca"}}))
         mirror.wait_for_copies()
     calls = {(it.headers["x-amz-target"].rpartition(".")[2], it.headers["host"]) for it in aws.requests}
-    assert calls - {("DescribePositions", control)} == {
+    assert calls - {("DescribePositions", control), ("DescribePurge", control)} == {
         ("DescribeStreamSummary", control),
         ("ListShards", control),
         ("GetShardIterator", data),

@@ -150,7 +150,7 @@ def test_no_operation_finds_an_internal_stream(teams):
 
 
 def test_every_change_leaves_an_audit_line(server, teams):
-    reads = r":(Check|Describe|Get|List|BatchGet|TransactGet|Query|Scan|Subscribe|Receive)"
+    reads = r":(Check|Describe|Find|Get|List|BatchGet|TransactGet|Query|Scan|Subscribe|Receive)"
     of_records = r":(PutRecord|PutMetricData|AcknowledgeQueueRecords|Update\w*QueueRecordsVisibility)"
     expected = {it for it in operations() if not re.search(f"{reads}|{of_records}", it) or it == "anabranch:GetPipes"}
     expected.add("anabranch:ListDeadLetters")

@@ -19,7 +19,7 @@ import pytest
 from pyiceberg.partitioning import PartitionField, PartitionSpec
 from pyiceberg.schema import Schema
 from pyiceberg.transforms import DayTransform, IdentityTransform, TruncateTransform
-from pyiceberg.types import BinaryType, IntegerType, LongType, NestedField, StringType, TimestamptzType, UUIDType
+from pyiceberg.types import BinaryType, DecimalType, IntegerType, LongType, NestedField, StringType, TimestamptzType, UUIDType
 
 from harness.kinesis import eventually
 from harness.waiting import wait_until_stable
@@ -318,3 +318,11 @@ def test_a_partition_by_uuid_is_named(kinesis, make_stream, start_pipe, catalog)
         partitioned(catalog, "web.tenants", UUIDType(), IdentityTransform())
     )
     process.wait_for("the partition field part is a UUID", seconds=20)
+
+
+@pytest.mark.nightly
+def test_partitions_that_would_make_an_invalid_manifest_are_named(kinesis, make_stream, start_pipe, catalog):
+    to = partitioned(catalog, "web.prices", DecimalType(9, 2), IdentityTransform())
+    with catalog.client.load_table("web.prices").update_spec() as update:
+        update.add_field("v", TruncateTransform(100), "euros")
+    Delivery(kinesis, make_stream, start_pipe).start(to).wait_for("the partition field euros has the same decimal", seconds=20)

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use iceberg::Result;
 use iceberg::spec::{DataFileBuilder, Datum, PrimitiveType, Schema};
 use parquet::basic::Type as Physical;
-use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData, RowGroupMetaData};
 use parquet::file::statistics::Statistics;
 
 /// A data file with the metrics of `file`. A metric that is not known for all row groups is left out.
@@ -59,7 +59,7 @@ pub(super) fn with_metrics(
         }
     }
 
-    let offsets = file.row_groups().iter().map(|group| group.file_offset());
+    let offsets = file.row_groups().iter().map(RowGroupMetaData::file_offset);
     let mut builder = DataFileBuilder::default();
     builder
         .record_count(file.file_metadata().num_rows().unsigned_abs())

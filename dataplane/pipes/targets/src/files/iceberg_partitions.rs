@@ -2,6 +2,7 @@
 //!
 //! Source: <https://iceberg.apache.org/spec/#partition-transforms>
 
+use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -113,18 +114,25 @@ fn values(calculator: &PartitionValueCalculator, rows: &RecordBatch) -> Result<V
     values.collect()
 }
 
-/// Rejects a table that is partitioned by a UUID, which the library cannot write into a manifest.
+/// Rejects a table whose partitions the library cannot write into a manifest. It writes a UUID as text, and it repeats the definition
+/// of a named type of Avro, which makes the table unreadable.
 pub(super) fn check_spec(metadata: &TableMetadata) -> std::result::Result<(), DeliveryError> {
     let types = metadata.default_partition_type().fields().iter();
-    let mut fields = metadata.default_partition_spec().fields().iter().zip(types);
-    let uuid = fields.find(|(field, typed)| {
-        field.transform == Transform::Identity
-            && *typed.field_type == Type::Primitive(PrimitiveType::Uuid)
-    });
-    uuid.map_or(Ok(()), |(field, _)| {
-        Err(DeliveryError::Configuration(format!(
-            "the partition field {} is a UUID, which pipes cannot write: partition by a bucket of it",
+    let mut named_types = HashSet::new();
+    for (field, typed) in metadata.default_partition_spec().fields().iter().zip(types) {
+        let problem = match typed.field_type.as_primitive_type() {
+            Some(PrimitiveType::Uuid) if field.transform == Transform::Identity => "is a UUID",
+            Some(kind @ (PrimitiveType::Decimal { .. } | PrimitiveType::Fixed(_)))
+                if !named_types.insert(kind) =>
+            {
+                "has the same decimal or fixed type as another one"
+            }
+            _ => continue,
+        };
+        return Err(DeliveryError::Configuration(format!(
+            "the partition field {} {problem}, which pipes cannot write: partition by a bucket of it",
             field.name
-        )))
-    })
+        )));
+    }
+    Ok(())
 }

@@ -1,7 +1,6 @@
 //! The destinations of dead letters: a stream or a bucket. A dead letter has records that a pipe could not deliver.
 
 mod bucket;
-mod encryption;
 mod format;
 mod references;
 mod stream;
@@ -21,7 +20,6 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use crate::configured::ConfiguredPipe;
 pub(crate) use format::{DeadLetter, Failure, Stage};
-pub(crate) use stream::{Arrived, OtherRecords, read_stream};
 
 /// What the ID of a shard begins with. The name or the partition key of a dead letter has that ID.
 const SHARD_PREFIX: &str = "shardId-";
@@ -80,7 +78,6 @@ pub(crate) fn open(
         (Some(name), _) => Some(Arc::new(stream::FailureStream {
             kinesis: Arc::clone(&environment.kinesis),
             name: name.clone(),
-            source: pipe.local_stream().to_owned(),
         })),
         (None, Some(location)) => {
             let bucket = bucket::FailureBucket {

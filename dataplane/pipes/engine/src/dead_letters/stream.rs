@@ -11,17 +11,17 @@ use anabranch_client::{
 };
 use anabranch_pipe_api::dead_letters::{DISCARDS_TOKEN, LetterPage, ListDeadLettersInput};
 use anabranch_pipes_records::{Batch, DeliveryError, shorten};
+use anabranch_pipes_targets::protection;
 use anabranch_wire::shapes::{
     PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsRequestEntry, Record,
 };
 use anabranch_wire::{Action, Blob, ErrorKind, Text, Timestamp};
 use async_trait::async_trait;
-use futures_util::stream::{BoxStream, iter, once, try_unfold};
+use futures_util::stream::{iter, once, try_unfold};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
 use tracing::warn;
 
-use super::encryption::encrypt_like;
 use super::format::{DeadLetter, Failure, Reader, encode};
 use super::{DeadLetters, LetterIds, Letters, NewLetter, SHARD_PREFIX};
 
@@ -37,29 +37,9 @@ const MARGIN: i64 = 15 * 60_000;
 pub(super) struct FailureStream {
     pub(super) kinesis: Arc<Kinesis>,
     pub(super) name: String,
-    /// The stream of the pipe.
-    pub(super) source: String,
 }
 
 impl FailureStream {
-    /// Starts the encryption of the failure stream if it needs one. Returns whether the stream is encrypted.
-    async fn encrypt(&self) -> Result<bool, DeliveryError> {
-        encrypt_like(&self.kinesis, &self.name, &self.source)
-            .await
-            .map_err(|error| {
-                let message = format!(
-                    "onFailure.stream {} must be encrypted, because the records are: {error}",
-                    self.name
-                );
-                match error.kind() {
-                    Some(
-                        ErrorKind::AccessDeniedException | ErrorKind::ResourceNotFoundException,
-                    ) => DeliveryError::Configuration(message),
-                    _ => DeliveryError::Target(message),
-                }
-            })
-    }
-
     /// Writes one letter, whose fragments can be more than a shard takes in a second.
     async fn put_alone(&self, letter: &NewLetter<'_>, is_encrypted: bool) -> Result<(), CallError> {
         for document in encode(&letter.batch, letter.failure, RECORD_BYTES_MAX) {
@@ -67,7 +47,6 @@ impl FailureStream {
                 stream_name: Some(self.name.clone()),
                 data: Blob::from(document.into_bytes()),
                 partition_key: Some(Text::from(letter.batch.shard)),
-                // A gateway that has not learnt of the encryption rejects the put, and the engine repeats it.
                 requires_encryption: is_encrypted.then_some(true),
                 ..PutRecordInput::default()
             };
@@ -134,11 +113,13 @@ impl DeadLetters for FailureStream {
     ) -> Result<Vec<Result<(), DeliveryError>>, DeliveryError> {
         let has_encrypted =
             |letter: &NewLetter<'_>| letter.batch.records.iter().any(|it| it.is_encrypted);
-        let is_encrypted = letters.iter().any(has_encrypted) && self.encrypt().await?;
+        let is_encrypted = letters.iter().any(has_encrypted);
+        let source = letters[0].batch.source;
         let failure = |error| self.failure(&error, &letters[0].failure.verdict.reason);
         let records = first_entries(letters);
         if records.len() <= 1 {
-            let put = self.put_alone(&letters[0], is_encrypted).await;
+            let call = || self.put_alone(&letters[0], is_encrypted);
+            let put = protection::put(&self.kinesis, &self.name, source, call).await?;
             return Ok(vec![put.map_err(failure)]);
         }
 
@@ -148,7 +129,9 @@ impl DeadLetters for FailureStream {
             requires_encryption: is_encrypted.then_some(true),
             ..PutRecordsInput::default()
         };
-        let (output, _) = self.kinesis.put_records(&input).await.map_err(failure)?;
+        let call = || self.kinesis.put_records(&input);
+        let put = protection::put(&self.kinesis, &self.name, source, call).await?;
+        let (output, _) = put.map_err(failure)?;
         let results = output.records.iter().map(|result| {
             if result.error_code.is_none() && result.sequence_number.is_some() {
                 return Ok(());
@@ -164,17 +147,11 @@ impl DeadLetters for FailureStream {
 
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters {
         let pipe = pipe.to_owned();
-        let from = Position::Time(Timestamp(time.start));
-        let letters = read_stream(
-            Arc::clone(&self.kinesis),
-            self.name.clone(),
-            from,
-            OtherRecords::Skip { pipe: pipe.clone() },
-        );
+        let kinesis = Arc::clone(&self.kinesis);
+        let letters = read_stream(kinesis, self.name.clone(), pipe.clone(), time.start);
         let is_wanted =
             move |letter: &DeadLetter| ready(letter.pipe == pipe && time.contains(&letter.time));
         letters
-            .map_ok(|arrived| arrived.letter)
             .try_filter(is_wanted)
             .boxed()
     }
@@ -207,37 +184,12 @@ impl DeadLetters for FailureStream {
     }
 }
 
-/// A dead letter in a stream.
-#[derive(Debug)]
-pub(crate) struct Arrived {
-    pub letter: DeadLetter,
-    /// The arrival time of its last record, in milliseconds since 1970.
-    pub time: i64,
-    /// The sequence number of that record. Empty if fragments are missing.
-    pub number: Text,
-}
-
-/// What a read does with a record that is not a failure record.
-#[derive(Clone, Debug)]
-pub(crate) enum OtherRecords {
-    /// The manifest of `pipe` names the stream, and others may write to it too. A record that may be a damaged dead letter of the
-    /// pipe is not skipped.
-    Skip { pipe: String },
-    /// A user has named the stream, and may have mistaken it.
-    Fail,
-}
-
-/// The dead letters of all pipes in a stream, from `from` to the newest one. If `from` is a time, also some earlier ones.
-pub(crate) fn read_stream(
-    kinesis: Arc<Kinesis>,
-    stream: String,
-    from: Position,
-    other_records: OtherRecords,
-) -> BoxStream<'static, Result<Arrived, String>> {
-    let (from, start) = match from {
-        Position::Time(Timestamp(start @ ..=MARGIN)) => (Position::TrimHorizon, start),
-        Position::Time(Timestamp(start)) => (Position::Time(Timestamp(start - MARGIN)), start),
-        other => (other, i64::MIN),
+/// The dead letters of all pipes in a stream, from the time `start` to the newest one, and some earlier ones. Others may write to the
+/// stream too. Their records are skipped, unless one may be a damaged dead letter of `pipe`.
+fn read_stream(kinesis: Arc<Kinesis>, stream: String, pipe: String, start: i64) -> Letters {
+    let from = match start {
+        ..=MARGIN => Position::TrimHorizon,
+        _ => Position::Time(Timestamp(start - MARGIN)),
     };
     let opening = async move {
         let shards = list_shards(&kinesis, &stream)
@@ -256,12 +208,11 @@ pub(crate) fn read_stream(
             records: VecDeque::new(),
             reader: Reader::default(),
             start,
-            other_records,
-            newest: i64::MIN,
+            pipe,
         };
         let letters = try_unfold(reading, |mut reading| async move {
-            let arrived = reading.next().await?;
-            Ok(arrived.map(|arrived| (arrived, reading)))
+            let letter = reading.next().await?;
+            Ok(letter.map(|letter| (letter, reading)))
         });
         Ok::<_, String>(letters)
     };
@@ -287,43 +238,28 @@ struct Reading {
     reader: Reader,
     /// A record that has arrived before this time need not be a failure record.
     start: i64,
-    other_records: OtherRecords,
-    /// The latest arrival time so far.
-    newest: i64,
+    pipe: String,
 }
 
 impl Reading {
     /// The next dead letter. After the last record, returns the letters whose fragments are incomplete.
-    async fn next(&mut self) -> Result<Option<Arrived>, String> {
+    async fn next(&mut self) -> Result<Option<DeadLetter>, String> {
         loop {
             while let Some(record) = self.records.pop_front() {
                 let time = record
                     .approximate_arrival_timestamp
                     .map_or(0, Timestamp::as_millis);
-                self.newest = self.newest.max(time);
-                let number = record.sequence_number.clone();
-                let stream = &self.stream;
-                let letter = match (self.reader.read(record.data.as_ref()), &self.other_records) {
-                    (Ok(Some(letter)), _) => letter,
-                    (Err(error), OtherRecords::Fail) if time >= self.start => {
-                        return Err(format!(
-                            "record {number} of {stream} is not a failure record: {error}"
-                        ));
-                    }
-                    (Err(_), OtherRecords::Skip { pipe })
-                        if time >= self.start && may_be_letter_of(pipe, &record) =>
-                    {
+                let Self { pipe, stream, .. } = self;
+                match self.reader.read(record.data.as_ref()) {
+                    Ok(Some(letter)) => return Ok(Some(letter)),
+                    Err(_) if time >= self.start && may_be_letter_of(pipe, &record) => {
+                        let number = &record.sequence_number;
                         let letter = DeadLetter::damaged(pipe, time, number.as_str());
                         warn!(pipe, stream, %number, id = letter.id, "skipping a damaged dead letter");
-                        letter
+                        return Ok(Some(letter));
                     }
-                    (Ok(None) | Err(_), _) => continue,
-                };
-                return Ok(Some(Arrived {
-                    letter,
-                    time,
-                    number,
-                }));
+                    Ok(None) | Err(_) => {}
+                }
             }
 
             let event = self.events.next().await;
@@ -336,16 +272,7 @@ impl Reading {
                         self.stream
                     ));
                 }
-                None => {
-                    let time = self.newest;
-                    let number = Text::default();
-                    let unfinished = self.reader.next_unfinished();
-                    return Ok(unfinished.map(|letter| Arrived {
-                        letter,
-                        time,
-                        number,
-                    }));
-                }
+                None => return Ok(self.reader.next_unfinished()),
             }
         }
     }

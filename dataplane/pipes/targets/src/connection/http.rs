@@ -11,7 +11,7 @@ use bytes::Bytes;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use reqwest::{Body, Client, Method, RequestBuilder, StatusCode, Url};
 
-use super::client::{CONNECT_TIMEOUT, build, client_builder};
+use super::client::{CONNECT_TIMEOUT, build, check_url, client_builder};
 use super::secrets_in_errors::{without_secrets, without_signed_request};
 use super::{AwsSigner, Connector, connection_failure, misconfigured, redirect_policy};
 
@@ -67,6 +67,7 @@ impl Connector<'_> {
         if !matches!(url.scheme(), "http" | "https") {
             return Err(misconfigured(anabranch_crds::refusal::TARGET_URL));
         }
+        check_url(&url)?;
         Ok(HttpEndpoint {
             client: build(client_builder(self.tls(tls)?).redirect(redirect_policy()))?,
             url,

@@ -6,13 +6,15 @@
 use std::fmt;
 use std::time::Duration;
 
+use anabranch_aws::cause;
+use anabranch_client::link_local::{self, LinkLocalError};
 use anabranch_crds::pipe::{SecretKey, TargetTls};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::DeliveryError;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
-use tokio_postgres::config::SslMode as Negotiation;
+use tokio_postgres::config::{Config, Host, SslMode as Negotiation};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -187,6 +189,9 @@ impl PostgresPool {
         let hosts = u32::try_from(config.get_hosts().len().max(1)).unwrap_or(u32::MAX);
         let each = config.get_connect_timeout().copied().unwrap_or_default();
         let limit = each.saturating_mul(hosts).saturating_add(HANDSHAKE_TIMEOUT);
+        timeout(limit, check_hosts(config))
+            .await
+            .map_err(|_| no_response(limit))??;
         timeout(limit, attempts)
             .await
             .map_err(|_| DeliveryError::Target(no_response(limit)))?
@@ -205,6 +210,22 @@ impl PostgresPool {
             _task: AbortOnDropHandle::new(tokio::spawn(connection)),
         })
     }
+}
+
+/// Fails if a host has a link-local address. The library reports a name that has no address.
+async fn check_hosts(config: &Config) -> Result<(), DeliveryError> {
+    for address in config.get_hostaddrs() {
+        link_local::check_address(*address).map_err(|error| misconfigured(error.to_string()))?;
+    }
+    for host in config.get_hosts() {
+        if let Host::Tcp(name) = host
+            && let Err(error) = link_local::resolve(name, 0).await
+            && cause::<LinkLocalError>(&error).is_some()
+        {
+            return Err(misconfigured(error.to_string()));
+        }
+    }
+    Ok(())
 }
 
 impl fmt::Debug for PostgresPool {

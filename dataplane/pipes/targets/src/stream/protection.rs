@@ -1,12 +1,11 @@
 //! Gives a stream with copies the encryption and the retention of their source. It is a target stream or a dead-letter stream on the
 //! server of the pipe.
 
-use anabranch_client::{CallError, KeyOrder, Kinesis, stream_summary};
+use anabranch_client::{CallError, Kinesis, stream_summary};
 use anabranch_domain::quota::RETENTION_HOURS_MIN;
 use anabranch_pipes_records::{DeliveryError, Source};
 use anabranch_wire::shapes::{
-    IncreaseStreamRetentionPeriodInput, PutRecordsInput, PutRecordsOutput,
-    StartStreamEncryptionInput, StreamDescriptionSummary,
+    IncreaseStreamRetentionPeriodInput, StartStreamEncryptionInput, StreamDescriptionSummary,
 };
 use anabranch_wire::{Action, ErrorKind};
 use tracing::info;
@@ -45,18 +44,18 @@ pub async fn protect(
     }
 }
 
-/// Puts copies of the records of `source`. If they require an encryption that their stream lacks, starts it first. The outer error says
-/// why that has failed.
-pub async fn put(
+/// Makes a call that puts copies of the records of `source`. If they require an encryption that the stream `copies` lacks, starts it and
+/// repeats the call. The outer error says why the encryption has not started.
+pub async fn put<T, F: Future<Output = Result<T, CallError>>>(
     kinesis: &Kinesis,
-    input: &PutRecordsInput,
+    copies: &str,
     source: &Source,
-) -> Result<Result<(PutRecordsOutput, KeyOrder), CallError>, DeliveryError> {
-    let result = kinesis.put_records(input).await;
+    call: impl Fn() -> F,
+) -> Result<Result<T, CallError>, DeliveryError> {
+    let result = call().await;
     if !matches!(&result, Err(error) if error.is(ErrorKind::KMSInvalidStateException)) {
         return Ok(result);
     }
-    let copies = input.stream_name.as_deref().unwrap_or_default();
     let encrypted = encrypt_like(kinesis, copies, &source.stream_arn).await;
     encrypted.map_err(|error| {
         let message =
@@ -68,7 +67,7 @@ pub async fn put(
             _ => DeliveryError::Target(message),
         }
     })?;
-    Ok(kinesis.put_records(input).await)
+    Ok(call().await)
 }
 
 async fn encrypt_like(kinesis: &Kinesis, copies: &str, source: &str) -> Result<(), CallError> {

@@ -148,3 +148,27 @@ def test_one_replay_undoes_a_wrong_constraint_after_a_split_and_a_kill(postgres,
         assert output(server, "pipe", "replay", "orders", "--all") == f"{count:,} delivered, 0 dead-lettered again\n"
         assert postgres.query(f"SELECT count(*), count(DISTINCT id) FROM {table}") == [(count, count)]
         until_waiting(server, "orders", 0)
+
+
+def test_a_record_that_a_later_filter_skips_stays_listed(server, request):
+    endpoint = Endpoint()
+    request.addfinalizer(endpoint.close)
+
+    def use_filter(kinds: list[str], window: int) -> None:
+        spec = {"filter": [{"data": {"kind": kinds}}], "retry": {"attempts": 0}, "batch": {"window": f"{window}s"}}
+        apply(server, manifests({"refiltered": spec | {"to": {"webhook": {"url": endpoint.url}}}}))
+        metric = f'anabranch_pipe_batch_window_seconds{{pipe="refiltered"}} {window}\n'
+        eventually(lambda: metric in server.metrics(), what="the new filter")
+
+    record = '{"kind": "bad"}'
+    put(create(server, "refiltered"), "refiltered", record)
+    use_filter(["bad"], 0)
+    dead(server, "refiltered", 1)
+    endpoint.rejected = set()
+    use_filter(["other"], 1)
+    assert "the filter has changed" in output(server, "pipe", "dead", "refiltered")
+    assert run(server, "pipe", "replay", "refiltered", "--all").stdout == "0 delivered, 1 dead-lettered again\n"
+    assert (list(dead(server, "refiltered", 1)), endpoint.taken) == ([record], [])
+    use_filter(["bad"], 0)
+    output(server, "pipe", "replay", "refiltered", "--all")
+    assert (dead(server, "refiltered"), endpoint.taken) == ({}, [record])

@@ -52,7 +52,7 @@ def test_each_record_is_explained_and_nothing_is_written(server, kinesis, make_s
     assert results == [
         'would insert it into "orders" (id)',
         'rejected: invalid input syntax for type integer: "one"',
-        "rejected: the record is not JSON",
+        "rejected: the filter cannot tell whether the record matches, because it is not JSON",
     ]
     assert tried.returncode == 3, tried.stderr
     assert postgres.query("SELECT * FROM orders") == []
@@ -113,7 +113,7 @@ def test_each_document_has_its_own_verdict_and_a_webhook_is_not_triggered(server
     assert explained(tried) == [
         ('{"id": 1}', f"would POST it to {hook.url}"),
         ('{"other": 2}', "skipped: no pattern of the filter matches"),
-        ("text", "rejected: the record is not JSON"),
+        ("text", "rejected: the filter cannot tell whether the record matches, because it is not JSON"),
         ('{"id": 3}', f"would POST it to {hook.url}"),
     ]
     assert tried.returncode == 3, tried.stderr

@@ -54,6 +54,8 @@ pub struct UserRecord {
     pub is_decoded: bool,
     /// Whether the data is the result of a transformation, read back from a dead letter.
     pub is_transformed: bool,
+    /// Whether this is a discarded record that a later filter skips. A replay rejects it, so that it stays listed.
+    pub is_filtered: bool,
     /// Whether the stream stores the record encrypted.
     pub is_encrypted: bool,
     /// What `Target::check` made of the data, so that it is parsed once.
@@ -100,6 +102,7 @@ impl UserRecord {
             folder_values: None,
             is_decoded: false,
             is_transformed: false,
+            is_filtered: false,
             is_encrypted: record.encryption_type.as_deref() == Some("KMS"),
             prepared: None,
             parsed: Parsed::default(),

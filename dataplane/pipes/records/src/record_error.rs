@@ -23,6 +23,10 @@ pub enum RecordError {
     Zlib(String),
     #[error("the record is not JSON")]
     InvalidJson,
+    #[error("the filter cannot tell whether the record matches, because it is not JSON")]
+    Unfilterable,
+    #[error("the filter has changed, and skips this record: change it back, or discard the record")]
+    Filtered,
     #[error("the record is not text in UTF-8")]
     NotText,
     #[error("the record violates the schema: {0}")]

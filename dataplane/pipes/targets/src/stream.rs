@@ -164,9 +164,9 @@ impl StreamTarget {
         let sent_at = Instant::now();
         let result = match &self.server {
             Server::Own(kinesis) => {
- let call = || kinesis.put_records(&input);
- protection::put(kinesis, &self.stream, batch.source, call).await?
-}
+                let call = || kinesis.put_records(&input);
+                protection::put(kinesis, &self.stream, batch.source, call).await?
+            }
             Server::Other(server) => {
                 let result = server.put(&input, &batch.source.region).await?;
                 let bytes = call.iter().map(|index| entries[*index].bytes()).sum();

@@ -151,9 +151,7 @@ impl DeadLetters for FailureStream {
         let letters = read_stream(kinesis, self.name.clone(), pipe.clone(), time.start);
         let is_wanted =
             move |letter: &DeadLetter| ready(letter.pipe == pipe && time.contains(&letter.time));
-        letters
-            .try_filter(is_wanted)
-            .boxed()
+        letters.try_filter(is_wanted).boxed()
     }
 
     /// Takes the list that users see, which also leaves the read limits of the shards to their consumers.

@@ -7,6 +7,7 @@ use anabranch_pipes_records::{
 };
 use anabranch_wire::shapes::Record;
 use anabranch_wire::{Aggregate, Blob, Text};
+use serde_json::json;
 
 /// What the members of one aggregate may decode to, in MiB. A member is decoded while the sum is not above it.
 const AGGREGATE_MIB_MAX: usize = 64;
@@ -14,6 +15,8 @@ const AGGREGATE_MIB_MAX: usize = 64;
 #[derive(Debug)]
 pub(crate) struct Intake {
     filter: Filter,
+    /// Tells the patterns of the filter from others.
+    pub(crate) filter_checksum: u32,
     /// `None` if records stay whole.
     decoder: Option<Decoder>,
     /// Lets the filter look into a record that stays whole.
@@ -40,6 +43,7 @@ impl Intake {
         let unpacks = !keeps_records || pipe.transform.is_some();
         Ok(Self {
             filter: Filter::parse(&pipe.filter)?,
+            filter_checksum: crc32fast::hash(json!(pipe.filter).to_string().as_bytes()),
             decoder: unpacks.then(|| Decoder::new(pipe)),
             for_filter: Decoder::for_filter(pipe),
             after_transform: Decoder::after_transform(pipe),
@@ -132,6 +136,24 @@ impl Intake {
         unreadable
     }
 
+    /// All user records of `record`. Those that do not pass the filter have [`UserRecord::is_filtered`].
+    pub(crate) fn split_all(&self, shard: &Text, record: Record) -> Vec<Decoded> {
+        let mut found = Vec::new();
+        let mut skipped = Vec::new();
+        self.split(shard, record.clone(), &mut found, |part, _| {
+            skipped.push(part)
+        });
+        if self.keeps_whole() && found.is_empty() {
+            skipped.push(UserRecord::whole(shard, record));
+        }
+        for mut record in skipped {
+            record.is_filtered = true;
+            found.push(record.into());
+        }
+        found.sort_by_key(|decoded| decoded.record.part);
+        found
+    }
+
     /// Whether the pipe neither unpacks nor decodes the records of its stream.
     pub(crate) fn keeps_whole(&self) -> bool {
         self.decoder.is_none()
@@ -190,7 +212,7 @@ impl Intake {
             match self.judge_data(document) {
                 FilterVerdict::Match => passing.push(document.as_ref()),
                 FilterVerdict::NoMatch => {}
-                FilterVerdict::Unreadable => return Err(RecordError::InvalidJson),
+                FilterVerdict::Unreadable => return Err(RecordError::Unfilterable),
             }
         }
         if passing.is_empty() {
@@ -236,6 +258,12 @@ impl Intake {
 
     /// The user records in a dead letter that could not be decoded or filtered. Counts in `unreadable` as [`Self::split`] does.
     pub(crate) fn split_again(&self, record: &UserRecord, unreadable: &mut u64) -> Vec<Decoded> {
+        if record.is_filtered {
+            return vec![Decoded {
+                record: record.clone(),
+                error: Some(RecordError::Filtered),
+            }];
+        }
         let Some(decoder) = &self.decoder else {
             return Vec::from_iter(self.filter_whole(record.clone(), unreadable));
         };
@@ -268,7 +296,7 @@ impl Intake {
             Err(_) => self.judge_data(&record.data),
         };
         if verdict == FilterVerdict::Unreadable && !self.skips_unreadable {
-            *error = Some(RecordError::InvalidJson);
+            *error = Some(RecordError::Unfilterable);
             return FilterVerdict::Match;
         }
         verdict

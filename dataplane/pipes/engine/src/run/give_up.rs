@@ -88,9 +88,7 @@ impl Run {
     }
 
     fn discard(&self, NewLetter { batch, failure }: &NewLetter<'_>) -> Result<(), Stop> {
-        let now = self.services.now();
-        let reason = &failure.verdict.reason;
-        remember(&self.journal, &self.report, now, batch.records, reason)
+        remember(self, batch.records, &failure.verdict.reason)
     }
 
     /// Retries until the destination has each letter, or a user has skipped it.

@@ -2,9 +2,8 @@
 
 use anabranch_pipes_records::UserRecord;
 
-use crate::progress::journal::Journal;
+use super::Run;
 use crate::state::discarded_range::Discard;
-use crate::status::report::PipeReport;
 use crate::tasks::Stop;
 
 /// With this many ranges, a pipe retries as if `retry` had no limit. A range takes about 700 bytes at most.
@@ -15,14 +14,11 @@ const RANGES_WITH_RESERVE: u64 = 2 * RANGES_MAX;
 const RANGES_WITH_OWN_ERRORS: u64 = 1_000;
 const ERROR_BYTES_MAX: usize = 400;
 
-/// Adds records of one shard to the ranges, and counts them. `now` is in milliseconds since 1970.
-pub(crate) fn remember(
-    journal: &Journal,
-    report: &PipeReport,
-    now: i64,
-    records: &[UserRecord],
-    error: &str,
-) -> Result<(), Stop> {
+/// Adds records of one shard to the ranges, and counts them.
+pub(crate) fn remember(run: &Run, records: &[UserRecord], error: &str) -> Result<(), Stop> {
+    let Run {
+        journal, report, ..
+    } = run;
     let ranges = report.totals.lock().discarded_ranges();
     if ranges >= RANGES_WITH_RESERVE {
         let problem = "the list of discarded records is full: set onFailure, which takes the records that fail from now on";
@@ -33,10 +29,11 @@ pub(crate) fn remember(
     let mut ledger = journal.ledger();
     let floor = report.letters.floor();
     let discard = Discard {
-        time: now.max(floor),
+        time: run.services.now().max(floor),
         generation: journal.generation(),
         floor,
         error: &error[..error.floor_char_boundary(ERROR_BYTES_MAX)],
+        filter: run.intake.filter_checksum,
         shares_error: ranges >= RANGES_WITH_OWN_ERRORS,
     };
     let mut added = 0;

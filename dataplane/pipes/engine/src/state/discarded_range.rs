@@ -36,6 +36,12 @@ pub(crate) struct DiscardedRange {
     pub error: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_other_errors: bool,
+    /// The checksum of the filter. The range can span records that this filter has skipped. Version 0.6.0 stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: Option<u32>,
+    /// Whether the range has records that this filter skips. See [`UserRecord::is_filtered`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_filtered: bool,
 }
 
 /// When and why records are discarded.
@@ -48,6 +54,8 @@ pub(crate) struct Discard<'a> {
     pub error: &'a str,
     /// Whether a record may join a range with another error.
     pub shares_error: bool,
+    /// The checksum of the filter.
+    pub filter: u32,
 }
 
 /// A range that may still grow.
@@ -83,6 +91,8 @@ impl OpenRange {
             last_arrival: record.arrival_millis(),
             error: discard.error.to_owned(),
             has_other_errors: false,
+            filter: Some(discard.filter),
+            has_filtered: record.is_filtered,
         };
         let random = fastrand::u64(..);
         Self {
@@ -118,6 +128,7 @@ impl OpenRange {
         range.last_arrival = record.arrival_millis();
         range.count += record.serial - self.serial;
         range.has_other_errors |= !is_same_error;
+        range.has_filtered |= record.is_filtered;
         self.serial = record.serial;
         Some(self)
     }
@@ -167,6 +178,11 @@ impl DiscardedRange {
         self.count.saturating_mul(left).div_ceil(records)
     }
 
+    /// Whether the filter with this checksum passes all discarded records of the range.
+    pub(crate) fn passes(&self, filter: u32) -> bool {
+        !self.has_filtered && self.filter.is_none_or(|own| own == filter)
+    }
+
     /// Whether the range begins in the part `record`, or before it.
     pub(crate) fn begins_by(&self, record: &UserRecord) -> bool {
         self.first <= at(record, record.part, u32::MAX)
@@ -211,6 +227,7 @@ mod tests {
         floor: 0,
         error: "no",
         shares_error: false,
+        filter: 7,
     };
 
     fn record(serial: u64, (number, part, piece): (u32, u32, u32), ends: Ends) -> UserRecord {
@@ -328,6 +345,11 @@ mod tests {
             "firstArrival": 0, "lastArrival": 0, "error": "no",
         });
         let range = open(&record(1, (5, 0, 0), Ends::Record)).range;
+        assert_eq!(serde_json::json!(range)["filter"], 7);
+        let range = DiscardedRange {
+            filter: None,
+            ..range
+        };
         assert_eq!(serde_json::json!(range), golden);
         assert_eq!(decode::<DiscardedRange>("key", &golden).ok(), Some(range));
     }

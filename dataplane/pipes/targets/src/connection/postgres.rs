@@ -191,7 +191,7 @@ impl PostgresPool {
         let limit = each.saturating_mul(hosts).saturating_add(HANDSHAKE_TIMEOUT);
         timeout(limit, check_hosts(config))
             .await
-            .map_err(|_| no_response(limit))??;
+            .map_err(|_| DeliveryError::Target(no_response(limit)))??;
         timeout(limit, attempts)
             .await
             .map_err(|_| DeliveryError::Target(no_response(limit)))?

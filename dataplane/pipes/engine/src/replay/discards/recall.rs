@@ -8,7 +8,7 @@ use std::time::Duration;
 use anabranch_client::{CallError, Position, ShardEvent};
 use anabranch_crds::DesiredPipe;
 use anabranch_pipe_api::dead_letters::discard_id;
-use anabranch_pipes_records::Source;
+use anabranch_pipes_records::{RecordError, Source};
 use anabranch_wire::Text;
 use anabranch_wire::shapes::{Record, StreamDescriptionSummary};
 use futures_util::stream::{BoxStream, empty, try_unfold};
@@ -220,14 +220,17 @@ impl Recall<'_> {
             self.begun.push((range, fastrand::u64(1..u64::MAX / 2)));
         }
 
-        let mut parts = Vec::new();
-        if !self.begun.is_empty() {
-            self.loaded
-                .intake
-                .split(shard, record, &mut parts, |_, _| {});
-        }
+        let intake = &self.loaded.intake;
+        let parts = if self.begun.is_empty() {
+            Vec::new()
+        } else {
+            intake.split_all(shard, record)
+        };
         for part in &parts {
             for (range, serial) in &mut self.begun {
+                if part.record.is_filtered && range.passes(intake.filter_checksum) {
+                    continue;
+                }
                 let found = self.loaded.recalled(range, part, *serial);
                 *serial += u64::from(found.is_some());
                 self.found.extend(found);
@@ -258,11 +261,13 @@ impl Loaded {
                 time: range.time,
                 stage: Stage {
                     is_transformed: false,
-                    is_decoded: part.error.is_none(),
+                    is_decoded: part.error.is_none() && !record.is_filtered,
                 },
                 records: vec![record],
             },
-            error: if has_own_error {
+            error: if part.record.is_filtered {
+                RecordError::Filtered.to_string()
+            } else if has_own_error {
                 range.error.clone()
             } else {
                 format!("not kept; an earlier record got: {}", range.error)

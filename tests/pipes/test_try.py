@@ -68,7 +68,7 @@ def test_a_target_that_cannot_be_reached_is_named(server, kinesis, make_stream, 
 
 @pytest.mark.parametrize(
     ("error", "code", "message"),
-    [("ValidationException", 1, "read the inferred columns"), ("AccessDeniedException", 0, "were not checked")],
+    [("ValidationException", 1, "cannot use the state"), ("AccessDeniedException", 0, "were not checked")],
 )
 def test_unreadable_inferred_columns_are_not_taken_for_none(server, kinesis, make_stream, tmp_path, error, code, message):
     stream = make_stream()

@@ -2,10 +2,15 @@
 //!
 //! The rejected records of one call share their attempts, their pauses and the write of their dead letters.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
+use anabranch_domain::Backoff;
 use anabranch_pipes_records::UserRecord;
+use futures_util::future::try_join;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use crate::dead_letters::Stage;
 use crate::deliver::queue::Sender;
@@ -15,6 +20,9 @@ use crate::run::give_up::GivenUp;
 use crate::run::{Run, record_id, within};
 use crate::status::report::Place;
 use crate::tasks::Stop;
+
+/// How long the records before a rejected one wait for those behind it, so that they need no batch of their own.
+const JOINING_TIME_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(crate) struct Holder {
@@ -41,6 +49,21 @@ pub(crate) struct Fault {
     pub(crate) stage: Stage,
 }
 
+/// What the rejected records of one call have in common.
+struct Attempts {
+    backoff: Backoff,
+    rejections: u32,
+    /// When their first pause began, in milliseconds since 1970.
+    pausing_since: Option<i64>,
+}
+
+/// Whether an attempt counts against the records that are still rejected.
+#[derive(PartialEq, Eq)]
+enum Outcome {
+    Counted,
+    NotCounted,
+}
+
 impl Holder {
     pub(crate) fn new(run: &Arc<Run>) -> Self {
         Self {
@@ -58,56 +81,82 @@ impl Holder {
         mut records: Vec<Checked>,
     ) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
-        let mut backoff = RETRY_BACKOFF;
-        let mut rejections = 0_u32;
-        let mut pausing_since = None;
+        let mut attempts = Attempts {
+            backoff: RETRY_BACKOFF,
+            rejections: 0,
+            pausing_since: None,
+        };
         loop {
-            self.send_passed(lane, &mut records).await?;
-            let Some(first) = first_rejected(&records).map(|first| record_id(&first.record)) else {
-                return Ok(());
+            let mut passed = take_passed(&run, &mut records);
+            let outcome = {
+                let mut attempt = pin!(self.attempt(&mut records, &mut attempts));
+                if let Ok(outcome) = timeout(JOINING_TIME_MAX, &mut attempt).await {
+                    outcome?
+                } else {
+                    try_join(attempt, lane.send(std::mem::take(&mut passed)))
+                        .await?
+                        .0
+                }
             };
+            passed.extend(take_passed(&run, &mut records));
+            lane.send(passed).await?;
 
-            let is_skipped = run.report.is_skipped(&first.sequence_number);
-            if !is_skipped
-                && records.iter().any(Checked::may_pass_later)
-                && let Err(error) =
-                    within(run.capabilities.timeout, run.outputs.target.refresh()).await
-            {
-                run.outage_at(self.place, first, &error, &mut backoff)
-                    .await?;
-                continue;
-            }
-            self.check_again(&mut records);
-
-            let skipped = is_skipped.then_some(first.sequence_number.as_str());
-            let given_up = self.take_given_up(&mut records, rejections, skipped);
-            if !given_up.is_empty()
-                && !is_skipped
-                && run.policy().is_exhausted(rejections.saturating_add(1))
-            {
-                self.waited_since = pausing_since.or(self.waited_since);
-            }
-            run.dead_letter(self.place, given_up).await?;
-            if first_rejected(&records).is_none_or(|next| record_id(&next.record) != first) {
-                run.report.clear(self.place);
-            }
-            if is_skipped {
-                backoff.reset();
-                continue;
-            }
-
-            self.send_passed(lane, &mut records).await?;
-            if let Some(Checked {
+            let Some(Checked {
                 record,
                 fault: Some(fault),
             }) = first_rejected(&records)
-            {
-                rejections = rejections.saturating_add(1);
-                pausing_since.get_or_insert_with(|| run.services.now());
+            else {
+                return Ok(());
+            };
+            if outcome == Outcome::Counted {
+                attempts.rejections = attempts.rejections.saturating_add(1);
+                attempts
+                    .pausing_since
+                    .get_or_insert_with(|| run.services.now());
                 run.blocked(self.place, record_id(record), &fault.reason);
-                run.pause(&mut backoff).await?;
+                run.pause(&mut attempts.backoff).await?;
             }
         }
+    }
+
+    /// Checks the rejected records again, and dead-letters those that get no further attempt.
+    async fn attempt(
+        &mut self,
+        records: &mut Vec<Checked>,
+        attempts: &mut Attempts,
+    ) -> Result<Outcome, Stop> {
+        let run = Arc::clone(&self.run);
+        let Some(first) = first_rejected(records).map(|first| record_id(&first.record)) else {
+            return Ok(Outcome::NotCounted);
+        };
+        let is_skipped = run.report.is_skipped(&first.sequence_number);
+        if !is_skipped
+            && records.iter().any(Checked::may_pass_later)
+            && let Err(error) = within(run.capabilities.timeout, run.outputs.target.refresh()).await
+        {
+            run.outage_at(self.place, first, &error, &mut attempts.backoff)
+                .await?;
+            return Ok(Outcome::NotCounted);
+        }
+        self.check_again(records);
+
+        let skipped = is_skipped.then_some(first.sequence_number.as_str());
+        let given_up = self.take_given_up(records, attempts.rejections, skipped);
+        let is_last = run
+            .policy()
+            .is_exhausted(attempts.rejections.saturating_add(1));
+        if is_last && !is_skipped && !given_up.is_empty() {
+            self.waited_since = attempts.pausing_since.or(self.waited_since);
+        }
+        run.dead_letter(self.place, given_up).await?;
+        if first_rejected(records).is_none_or(|next| record_id(&next.record) != first) {
+            run.report.clear(self.place);
+        }
+        if is_skipped {
+            attempts.backoff.reset();
+            return Ok(Outcome::NotCounted);
+        }
+        Ok(Outcome::Counted)
     }
 
     /// Like [`Self::send`], but rejected records are handled in a task of their own, while the caller prepares the next ones. Call
@@ -149,22 +198,6 @@ impl Holder {
             self.waited_since = running.await.map_err(|_| Stop::Stopped)?;
         }
         Ok(())
-    }
-
-    /// Queues the records before the first rejected one, unless their batch would store a checkpoint inside its record.
-    async fn send_passed(&self, lane: &Sender, records: &mut Vec<Checked>) -> Result<(), Stop> {
-        let count = match records.iter().position(|checked| checked.fault.is_some()) {
-            Some(first) if self.run.stores_ends() => {
-                let rejected = &records[first].record;
-                records[..first].partition_point(|earlier| !earlier.record.is_followed_by(rejected))
-            }
-            first => first.unwrap_or(records.len()),
-        };
-        let passed = records
-            .drain(..count)
-            .map(|checked| checked.record)
-            .collect();
-        lane.send(passed).await
     }
 
     fn check_again(&self, records: &mut [Checked]) {
@@ -225,6 +258,21 @@ impl Checked {
             .as_ref()
             .is_some_and(|fault| fault.stage.is_decoded)
     }
+}
+
+/// Removes the records before the first rejected one, unless their batch would store a checkpoint inside its record.
+fn take_passed(run: &Run, records: &mut Vec<Checked>) -> Vec<UserRecord> {
+    let count = match records.iter().position(|checked| checked.fault.is_some()) {
+        Some(first) if run.stores_ends() => {
+            let rejected = &records[first].record;
+            records[..first].partition_point(|earlier| !earlier.record.is_followed_by(rejected))
+        }
+        first => first.unwrap_or(records.len()),
+    };
+    records
+        .drain(..count)
+        .map(|checked| checked.record)
+        .collect()
 }
 
 fn first_rejected(records: &[Checked]) -> Option<&Checked> {

@@ -55,8 +55,8 @@ impl WrittenCopies {
         // The positions must cover those copies, also if the mirror was in the middle of a batch.
         sleep(STORED_WITHIN).await;
         for stored in state.progress(mirror).await?.positions {
-            let copied = stored.sequence_number().map(Checkpoint::after);
-            let Some(copied) = copied.or(stored.last_record) else {
+            let position = stored.sequence_number().map(Checkpoint::after);
+            let Some(position) = position.or(stored.last_record) else {
                 continue;
             };
             let key = key_at_source(&stored.position.key).unwrap_or_default();
@@ -68,7 +68,7 @@ impl WrittenCopies {
             let written = asking
                 .await
                 .map_err(|error| Stop::Problem(error.to_string()))?;
-            if written < Some(copied) {
+            if written < Some(position) {
                 return Ok(None);
             }
         }

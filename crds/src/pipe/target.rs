@@ -84,8 +84,8 @@ pub struct S3Target {
     /// Compression of the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<Compression>,
-    /// Paths of fields, or columns of `mapping`, whose values become folders, such as `country=de/`. Without this and
-    /// `partitionByTime`, the folders are the time of arrival in UTC: `year=2026/month=01/day=31/hour=12/`.
+    /// Paths of fields, columns of `mapping` or partition keys of `transform`, whose values become folders, such as `country=de/`.
+    /// Without this and `partitionByTime`, the folders are the time of arrival in UTC, from `arrival_year=2026/` to `arrival_hour=12/`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]

@@ -103,10 +103,10 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               from:
-                default: TrimHorizon
                 description: |-
                   Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
-                  `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. A change resets the pipe to the new position.
+                  `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. Another value resets the pipe to the new position,
+                  unless that is in the future. Without a value, a new pipe starts at `TrimHorizon`, and an existing one keeps its position.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
@@ -1540,8 +1540,8 @@ spec:
                         type: boolean
                       partitionBy:
                         description: |-
-                          Paths of fields, or columns of `mapping`, whose values become folders, such as `country=de/`. Without this and
-                          `partitionByTime`, the folders are the time of arrival in UTC: `year=2026/month=01/day=31/hour=12/`.
+                          Paths of fields, columns of `mapping` or partition keys of `transform`, whose values become folders, such as `country=de/`.
+                          Without this and `partitionByTime`, the folders are the time of arrival in UTC, from `arrival_year=2026/` to `arrival_hour=12/`.
                         items:
                           type: string
                         maxItems: 8

@@ -94,6 +94,8 @@ fn no_folder_hides_a_field_unless_the_pipe_keeps_its_layout() {
     for (settings, data, is_hidden) in [
         (json!({}), r#"{"year": 1927}"#, false),
         (json!({}), r#"{"arrival_day": 7}"#, true),
+        (json!({ "partitionBy": ["a"] }), r#"{"a": ""}"#, true),
+        (json!({ "partitionBy": ["a"] }), r#"{"a": null}"#, false),
         (by_month(), r#"{"Year": 1927}"#, true),
         (by_month(), r#"{"month": "January"}"#, true),
         (by_month(), r#"{"year": 2026, "month": "01"}"#, false),

@@ -122,6 +122,11 @@ impl Partitioner {
             if let Some(returned) = folder.returned_for(record) {
                 check(folder, &|own| own == returned)?;
             }
+            // Spark cannot read a folder without a value, and all readers show that of missing values as NULL.
+            if is_column(&folder.name) && folder.is_empty_text_in(record) {
+                let field = folder.name.clone();
+                return Err(RecordError::HiddenByFolder { field });
+            }
         }
         for (index, folder) in self.time_folders().iter().enumerate() {
             let time = partition.time;
@@ -225,6 +230,13 @@ impl Partitioner {
 impl FieldFolder {
     fn field_in<'a>(&self, record: &'a UserRecord) -> Result<Cow<'a, str>, RecordError> {
         value(&self.name, self.source.find(record, record.json().ok()))
+    }
+
+    fn is_empty_text_in(&self, record: &UserRecord) -> bool {
+        match self.source.find(record, record.json().ok()) {
+            Found::Node(node) => node.kind() == Kind::String && node.text().as_deref() == Some(""),
+            _ => false,
+        }
     }
 
     /// The value that a transformation has returned for this folder.

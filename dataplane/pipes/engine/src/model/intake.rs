@@ -109,13 +109,13 @@ impl Intake {
                     continue;
                 }
                 part += 1;
-                let mut decoded = Decoded { record, error };
-                let verdict = self.judge(&mut decoded);
+                let mut document = Decoded { record, error };
+                let verdict = self.judge(&mut document);
                 if count_and_pass(verdict, &mut unreadable) {
-                    found.push(decoded);
+                    found.push(document);
                     kept += 1;
                 } else {
-                    skipped(decoded.record, verdict);
+                    skipped(document.record, verdict);
                 }
             }
         };
@@ -141,7 +141,7 @@ impl Intake {
         let mut found = Vec::new();
         let mut skipped = Vec::new();
         self.split(shard, record.clone(), &mut found, |part, _| {
-            skipped.push(part)
+            skipped.push(part);
         });
         if self.keeps_whole() && found.is_empty() {
             skipped.push(UserRecord::whole(shard, record));

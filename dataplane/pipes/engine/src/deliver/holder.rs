@@ -16,7 +16,7 @@ use crate::dead_letters::Stage;
 use crate::deliver::queue::Sender;
 use crate::memory::budget::{Use, memory};
 use crate::model::retry::{FailureCondition, Policy, RETRY_BACKOFF, Scope, Step};
-use crate::run::give_up::GivenUp;
+use crate::run::undeliverable::Undeliverable;
 use crate::run::{Run, record_id, within};
 use crate::status::report::Place;
 use crate::tasks::Stop;
@@ -141,14 +141,14 @@ impl Holder {
         self.check_again(records);
 
         let skipped = is_skipped.then_some(first.sequence_number.as_str());
-        let given_up = self.take_given_up(records, attempts.rejections, skipped);
+        let undeliverable = self.take_undeliverable(records, attempts.rejections, skipped);
         let is_last = run
             .policy()
             .is_exhausted(attempts.rejections.saturating_add(1));
-        if is_last && !is_skipped && !given_up.is_empty() {
+        if is_last && !is_skipped && !undeliverable.is_empty() {
             self.waited_since = attempts.pausing_since.or(self.waited_since);
         }
-        run.dead_letter(self.place, given_up).await?;
+        run.dead_letter(self.place, undeliverable).await?;
         if first_rejected(records).is_none_or(|next| record_id(&next.record) != first) {
             run.report.clear(self.place);
         }
@@ -214,18 +214,18 @@ impl Holder {
     }
 
     /// Counts a rejection of the records, and removes those that get no further attempt. After a skip, removes only that record.
-    fn take_given_up(
+    fn take_undeliverable(
         &self,
         records: &mut Vec<Checked>,
         before: u32,
         skipped: Option<&str>,
-    ) -> Vec<GivenUp> {
+    ) -> Vec<Undeliverable> {
         let run = &self.run;
         let policy = Policy {
             waited_age: self.waited_since.map(|time| run.elapsed_since(time)),
             ..run.policy()
         };
-        let mut given_up = Vec::new();
+        let mut undeliverable = Vec::new();
         records.retain(|Checked { record, fault }| {
             let is_judged = skipped.is_none_or(|number| record.sequence_number.as_str() == number);
             let Some(Fault { reason, stage }) = fault.as_ref().filter(|_| is_judged) else {
@@ -241,14 +241,14 @@ impl Holder {
                 }
                 _ => return true,
             };
-            given_up.push(GivenUp {
+            undeliverable.push(Undeliverable {
                 part,
                 condition,
                 stage: *stage,
             });
             false
         });
-        given_up
+        undeliverable
     }
 }
 

@@ -521,13 +521,15 @@ async fn transform_batch(
         });
     let failed: Vec<RejectedRecord> = failed.collect();
     // The dead letters come first, because the next lane can store a checkpoint behind them.
-    let is_given_up = judge.give_up(batch.records, &failed, Scope::Record).await?;
+    let is_final = judge
+        .dead_letter_if_final(batch.records, &failed, Scope::Record)
+        .await?;
 
     let mut changed = Vec::new();
     let mut answer = Ok(());
     for (offset, (record, result)) in batch.records.iter().zip(results).enumerate() {
         let mut pieces = match result {
-            Transformed::Failed(_) if is_given_up => continue,
+            Transformed::Failed(_) if is_final => continue,
             Transformed::Data {
                 data,
                 folder_values,

@@ -148,7 +148,7 @@ impl Policy {
         Remainder { delivered, steps }
     }
 
-    /// Gives up the named records up to the first one that is retried. The records before that one stay together, and so do those
+    /// Dead-letters the named records up to the first one that is retried. The records before that one stay together, and so do those
     /// after it, which are judged when they are sent again.
     fn isolate<T>(
         &self,

@@ -16,8 +16,8 @@ use crate::dead_letters::Stage;
 use crate::model::retry::{FailureCondition, Part};
 use crate::read::repeats::WrittenCopies;
 use crate::run::Run;
-use crate::run::give_up::GivenUp;
 use crate::run::other_sites::Known;
+use crate::run::undeliverable::Undeliverable;
 use crate::status::report::Place;
 use crate::tasks::Stop;
 
@@ -116,10 +116,10 @@ pub(crate) async fn dead_letter(
     let mut part = Part::new(records);
     part.verdict.rejections = 1;
     LATE.clone_into(&mut part.verdict.reason);
-    let given_up = GivenUp {
+    let undeliverable = Undeliverable {
         part,
         condition: FailureCondition::RetryAttemptsExhausted,
         stage: Stage::DECODED,
     };
-    run.dead_letter(place, vec![given_up]).await
+    run.dead_letter(place, vec![undeliverable]).await
 }

@@ -1,11 +1,11 @@
 //! A run: what the tasks of a pipe share from its start until it stops or fails.
 
-pub(crate) mod give_up;
 pub(crate) mod other_sites;
 pub(crate) mod purge;
 pub(crate) mod remember;
 pub(crate) mod services;
 pub(crate) mod standby_gate;
+pub(crate) mod undeliverable;
 
 use std::pin::pin;
 use std::sync::Arc;

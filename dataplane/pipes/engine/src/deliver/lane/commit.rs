@@ -54,7 +54,7 @@ pub(super) async fn commit(
             return Ok(None);
         };
         if !judge
-            .give_up(batch.records, &rejected, Scope::Request)
+            .dead_letter_if_final(batch.records, &rejected, Scope::Request)
             .await?
         {
             reply.send(false).unwrap_or_default();

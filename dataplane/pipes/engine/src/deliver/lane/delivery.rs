@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{Lane, Output};
 use crate::model::retry::{FailureCondition, Part, RETRY_BACKOFF, Step, halves};
 use crate::run::Run;
-use crate::run::give_up::GivenUp;
+use crate::run::undeliverable::Undeliverable;
 use crate::tasks::Stop;
 
 pub(super) struct Delivery<'a> {
@@ -28,7 +28,7 @@ pub(super) struct Delivery<'a> {
     /// Whether a part is bisected whatever its error is. A skip sets this for the rest of the batch.
     is_bisecting: bool,
     /// Records whose dead letters are not written yet.
-    given_up: Vec<GivenUp>,
+    undeliverable: Vec<Undeliverable>,
     /// When the first pause of the part began that is being retried, in milliseconds since 1970.
     pausing_since: Option<i64>,
 }
@@ -42,7 +42,7 @@ impl<'a> Delivery<'a> {
             backoff: RETRY_BACKOFF,
             is_in_order: true,
             is_bisecting: false,
-            given_up: Vec::new(),
+            undeliverable: Vec::new(),
             pausing_since: None,
         }
     }
@@ -51,7 +51,7 @@ impl<'a> Delivery<'a> {
         while let Some(step) = self.steps.pop() {
             let mut part = match step {
                 Step::DeadLetter(part, condition) => {
-                    self.give_up(part, condition).await?;
+                    self.collect_letter(part, condition).await?;
                     continue;
                 }
                 _ if self.run.tasks.stop.is_cancelled() => {
@@ -135,7 +135,7 @@ impl<'a> Delivery<'a> {
 
     /// Collects dead letters, and writes them before the next attempt. If the target stores nothing that would pass them, they wait
     /// for the next pause or the end of the batch.
-    async fn give_up(
+    async fn collect_letter(
         &mut self,
         part: Part<UserRecord>,
         condition: FailureCondition,
@@ -145,7 +145,7 @@ impl<'a> Delivery<'a> {
             self.lane.waited_since = pausing_since.or(self.lane.waited_since);
         }
         let stage = self.lane.stage();
-        self.given_up.push(GivenUp {
+        self.undeliverable.push(Undeliverable {
             part,
             condition,
             stage,
@@ -165,10 +165,10 @@ impl<'a> Delivery<'a> {
     }
 
     async fn write_letters(&mut self) -> Result<(), Stop> {
-        let given_up = std::mem::take(&mut self.given_up);
-        let lasts = given_up.iter().filter_map(|it| it.part.records.last());
+        let undeliverable = std::mem::take(&mut self.undeliverable);
+        let lasts = undeliverable.iter().filter_map(|it| it.part.records.last());
         let lasts: Vec<UserRecord> = lasts.filter(|_| self.is_in_order).cloned().collect();
-        self.run.dead_letter(self.lane.place, given_up).await?;
+        self.run.dead_letter(self.lane.place, undeliverable).await?;
         for last in &lasts {
             self.lane.pass(last, &self.steps);
         }

@@ -5,7 +5,7 @@ use anabranch_pipes_records::{RejectedRecord, UserRecord};
 use crate::dead_letters::Stage;
 use crate::model::retry::{Policy, Scope, Step};
 use crate::run::Run;
-use crate::run::give_up::GivenUp;
+use crate::run::undeliverable::Undeliverable;
 use crate::status::report::Place;
 use crate::tasks::Stop;
 
@@ -18,13 +18,13 @@ pub(super) struct Judge<'a> {
 
 impl Judge<'_> {
     /// Dead-letters the `rejected` ones of `records`. Returns false, and does nothing, if one of them is to get another attempt.
-    pub(super) async fn give_up(
+    pub(super) async fn dead_letter_if_final(
         &self,
         records: &[UserRecord],
         rejected: &[RejectedRecord],
         scope: Scope,
     ) -> Result<bool, Stop> {
-        let mut given_up = Vec::new();
+        let mut undeliverable = Vec::new();
         for RejectedRecord { offset, reason } in rejected {
             let record = records[*offset].clone();
             let age = |record: &UserRecord| self.run.age(record);
@@ -34,13 +34,13 @@ impl Judge<'_> {
             let Step::DeadLetter(part, condition) = step else {
                 return Ok(false);
             };
-            given_up.push(GivenUp {
+            undeliverable.push(Undeliverable {
                 part,
                 condition,
                 stage: self.stage,
             });
         }
-        self.run.dead_letter(self.place, given_up).await?;
+        self.run.dead_letter(self.place, undeliverable).await?;
         Ok(true)
     }
 }

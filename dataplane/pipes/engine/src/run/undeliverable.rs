@@ -19,7 +19,7 @@ const DEAD_LETTER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Records that get no further attempt. They become one dead letter for each shard.
 #[derive(Debug)]
-pub(crate) struct GivenUp {
+pub(crate) struct Undeliverable {
     pub(crate) part: Part<UserRecord>,
     pub(crate) condition: FailureCondition,
     pub(crate) stage: Stage,
@@ -30,20 +30,20 @@ impl Run {
     pub(crate) async fn dead_letter(
         &self,
         place: Place,
-        mut all: Vec<GivenUp>,
+        mut all: Vec<Undeliverable>,
     ) -> Result<(), Stop> {
         if all.is_empty() {
             return Ok(());
         }
         self.check_purge().await?;
         let mut letters = Vec::new();
-        for given_up in &mut all {
-            let Part { records, verdict } = &mut given_up.part;
+        for undeliverable in &mut all {
+            let Part { records, verdict } = &mut undeliverable.part;
             verdict.reason = self.report.without_secrets(&verdict.reason);
             let failure = Failure {
-                reason: given_up.condition,
+                reason: undeliverable.condition,
                 verdict,
-                stage: given_up.stage,
+                stage: undeliverable.stage,
                 time: 0,
             };
             for records in records.chunk_by(|a, b| a.shard == b.shard) {

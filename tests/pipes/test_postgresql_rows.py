@@ -248,3 +248,31 @@ def test_a_user_needs_no_create_and_lost_transactions_are_repeated(kinesis, make
     deliver(1)
     postgres.query(f"DELETE FROM {name}.events WHERE id > 0; UPDATE {name}.anabranch_positions SET position = '{position}'")
     deliver(2)
+
+
+def test_values_in_types_of_the_database_are_exact_or_rejected(kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f"""
+        CREATE DOMAIN {name}_price AS numeric(10, 2);
+        CREATE TYPE {name}_item AS (price {name}_price, image bytea, at timestamp);
+        CREATE TABLE {name} (id serial, item {name}_item, items {name}_item[], prices {name}_price[], cash money,
+                             wei numeric(78, 0), at timestamptz)""")
+    item = {"price": 19.99, "image": "aGVsbG8=", "at": "2026-01-31T12:00:00+05:00"}
+    good = {"item": item, "items": [item], "prices": [19.99], "cash": 19.99, "wei": 10**60 + 1}
+    bad = [
+        {"item": {"price": 19.999}},
+        {"items": [{"price": 19.999}]},
+        {"prices": [19.999]},
+        {"prices": "{19.999}"},
+        {"cash": 19.999},
+        {"wei": 19.99},
+        {"at": "2026-01-31 12:00:00 GMT+2"},
+        {"at": "now"},
+    ]
+    stream, failed = make_stream(), make_stream()
+    put(kinesis, stream, good, *bad)
+    start_pipe(manifests({stream: {**to(postgres, name), **dead_letters_to(failed)}}))
+    eventually(lambda: len(reasons(kinesis, failed)) == len(bad), what="the dead letters")
+    assert all("does not fit" in reason for reason in reasons(kinesis, failed))
+    values = "(item).price::text, (item).image, (item).at::text, items[1] = item, prices::text, cash::numeric::text, wei::text"
+    rows = eventually(lambda: postgres.query(f"SELECT {values} FROM {name}"), what="the good row")
+    assert rows == [("19.99", b"hello", "2026-01-31 07:00:00", True, "{19.99}", "19.99", str(10**60 + 1))]

@@ -54,9 +54,13 @@ impl<'a> Number<'a> {
 
     /// The number times `10^scale`, if that is an integer.
     pub fn scaled(self, scale: i32) -> Option<i128> {
-        let length = i64::try_from(self.length()).ok()?;
-        let is_integer = length == 0 || length <= self.point + i64::from(scale);
-        is_integer.then(|| self.truncated(scale))?
+        self.fits_scale(scale).then(|| self.truncated(scale))?
+    }
+
+    /// Whether the number times `10^scale` is an integer.
+    pub fn fits_scale(self, scale: i32) -> bool {
+        let length = i64::try_from(self.length());
+        length.is_ok_and(|length| length == 0 || length <= self.point + i64::from(scale))
     }
 
     /// The number times `10^scale`, without its fraction.

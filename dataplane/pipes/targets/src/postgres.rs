@@ -5,6 +5,7 @@
 //! records, and a database that has lost transactions is noticed. A database loses its last transactions first, so a shard
 //! whose row is there has all that came before. The first transaction of a shard has no such row, and checks all others.
 
+mod columns;
 mod errors;
 mod event_fields;
 mod search;
@@ -35,9 +36,10 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
+use self::columns::columns;
 use self::errors::{Circumstances, no_room};
 use self::search::{Outcome, Search};
-use self::table::{Row, Statement, Table, TableColumn};
+use self::table::{Row, Statement, Table};
 use crate::connection::{Connector, PostgresPool, postgres_failure, quote_table};
 use crate::upsert::Upsert;
 
@@ -55,16 +57,6 @@ const PIPELINE_MAX: usize = 30;
 /// server needs deadlines of its own, unless it has some.
 const BEGIN: &str = "BEGIN; SELECT set_config(name, '100s', true) \
     FROM (VALUES ('statement_timeout'), ('idle_in_transaction_session_timeout')) AS limits (name) WHERE current_setting(name) = '0'";
-/// A view or a foreign table can hide a default.
-const COLUMNS: &str = "WITH RECURSIVE types AS ( \
-        SELECT attnum, atttypid AS type, atttypmod AS modifier FROM pg_attribute \
-        WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' \
-        UNION ALL SELECT attnum, typbasetype, typtypmod FROM types JOIN pg_type ON pg_type.oid = type WHERE typtype = 'd') \
-    SELECT attname::text, format_type(atttypid, atttypmod), format_type(type, modifier), \
-        atthasdef OR attidentity <> '' OR type <> atttypid OR relkind NOT IN ('r', 'p') \
-    FROM types JOIN pg_type ON pg_type.oid = type AND typtype <> 'd' \
-    JOIN pg_attribute ON attrelid = $1::regclass AND pg_attribute.attnum = types.attnum \
-    JOIN pg_class ON pg_class.oid = attrelid ORDER BY types.attnum";
 /// Without the lock, one of two sessions that create the table together fails.
 const CREATE_POSITIONS: &str = "SELECT pg_advisory_xact_lock(hashtext('anabranch_positions')); \
     CREATE TABLE IF NOT EXISTS anabranch_positions \
@@ -525,22 +517,6 @@ impl Target for PostgresTarget {
     fn unmapped(&self) -> Option<UnmappedSummary> {
         self.unmapped.summary()
     }
-}
-
-async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, DeliveryError> {
-    let rows = client.query_typed(COLUMNS, &[text(&table)]).await;
-    rows.and_then(|rows| {
-        let columns = rows.iter().map(|row| {
-            Ok(TableColumn {
-                name: row.try_get(0)?,
-                sql_type: row.try_get(1)?,
-                base_type: row.try_get(2)?,
-                has_default: row.try_get(3)?,
-            })
-        });
-        columns.collect()
-    })
-    .map_err(|error| postgres_failure(&error))
 }
 
 async fn roll_back(client: &Client) -> Result<(), DeliveryError> {

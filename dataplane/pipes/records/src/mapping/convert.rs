@@ -199,6 +199,10 @@ impl<'a> Converter<'a> {
         let is_number = || Number::parse(text.trim()).is_some();
         let is_for_database = match (self.reader, kind) {
             (Reader::File, _) => false,
+            (
+                _,
+                DataType::Timestamp | DataType::LocalTimestamp | DataType::Date | DataType::Time,
+            ) if time::is_misread_by_databases(&text) => false,
             // Without an offset, the time zone of the session applies.
             (_, DataType::Timestamp) => {
                 !is_number()
@@ -219,6 +223,10 @@ impl<'a> Converter<'a> {
             (_, DataType::Binary) => text.starts_with("\\x"),
             (_, DataType::List(element)) if element.kind == DataType::Binary => {
                 text.contains("\\x") || text == "{}"
+            }
+            // The numbers in a literal such as `{19.999}` cannot be checked here.
+            (_, DataType::List(_) | DataType::Struct(_)) if kind.has_scale() => {
+                notation.rounds || text == "{}"
             }
             (_, DataType::VarChar(_) | DataType::VarBytes(_)) | (Reader::Redshift, _) => false,
             (Reader::Postgres, _) => !is_number(),
@@ -318,6 +326,10 @@ fn parse<'a>(kind: &DataType, text: Cow<'a, str>, notation: Notation) -> Option<
             let value = scaled(*scale)?;
             let fits = value.unsigned_abs() < 10_u128.checked_pow(u32::from(*precision))?;
             fits.then_some(Value::Decimal(value, *scale))?
+        }
+        DataType::WideDecimal { scale } => {
+            let fits = number()?.fits_scale(*scale) || notation.rounds;
+            fits.then_some(Value::Text(text))?
         }
         DataType::VarChar(length) if text.chars().count() > *length => return None,
         DataType::VarBytes(length) if text.len() > *length => return None,

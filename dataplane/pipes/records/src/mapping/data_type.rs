@@ -9,6 +9,8 @@ use super::path::plain_letters;
 const PRECISION_MAX: u8 = 38;
 /// How deeply a manifest may nest lists, maps and structs.
 const DEPTH_MAX: usize = 16;
+/// PostgreSQL cuts a longer value of its type `name`.
+const NAME_BYTES_MAX: usize = 63;
 
 /// The type of a column.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,6 +24,10 @@ pub enum DataType {
     Decimal {
         precision: u8,
         scale: u8,
+    },
+    /// A database's decimal number that 128 bits do not hold, or whose scale is negative. The database checks its size.
+    WideDecimal {
+        scale: i32,
     },
     Text,
     /// Text of at most this many characters.
@@ -61,6 +67,15 @@ pub struct Columns {
     by_name: HashMap<String, usize>,
     by_lowercase_name: HashMap<String, usize>,
     by_plain_name: HashMap<String, usize>,
+}
+
+/// How a database defines a type that has a name of its own. Types are as `format_type` prints them.
+#[derive(Clone, Debug)]
+pub enum SqlDefinition {
+    /// It holds values of this type, as a domain does.
+    Alias(String),
+    /// The names and types of its fields.
+    Composite(Vec<[String; 2]>),
 }
 
 impl Column {
@@ -161,6 +176,21 @@ impl DataType {
 
     /// Parses a type as `format_type` of PostgreSQL and Redshift prints it.
     pub fn of_sql(text: &str) -> Self {
+        Self::of_defined_sql(text, &HashMap::new())
+    }
+
+    /// Also resolves the types in `definitions`. No type of PostgreSQL can contain itself.
+    pub fn of_defined_sql(text: &str, definitions: &HashMap<String, SqlDefinition>) -> Self {
+        let resolve = |text: &str| Self::of_defined_sql(text, definitions);
+        match definitions.get(text) {
+            Some(SqlDefinition::Alias(base)) => return resolve(base),
+            Some(SqlDefinition::Composite(fields)) => {
+                let column = |[name, kind]: &[String; 2]| Column::optional(name, resolve(kind));
+                return Self::Struct(Columns::new(fields.iter().map(column).collect()));
+            }
+            None => {}
+        }
+
         let length = || {
             let length = arguments(text, "character varying");
             length.or(arguments(text, "character"))?.parse().ok()
@@ -174,9 +204,11 @@ impl DataType {
             "real" => Self::Float,
             "double precision" => Self::Double,
             "text" | "character varying" => Self::Text,
+            "\"char\"" => Self::VarBytes(1),
+            "name" => Self::VarBytes(NAME_BYTES_MAX),
             "bytea" => Self::Binary,
             "date" => Self::Date,
-            _ if text.ends_with("[]") => match Self::of_sql(&text[..text.len() - 2]) {
+            _ if text.ends_with("[]") => match resolve(&text[..text.len() - 2]) {
                 Self::Json => Self::Json,
                 element => Self::List(Column::optional("element", element).into()),
             },
@@ -184,9 +216,19 @@ impl DataType {
             _ if text.starts_with("timestamp") && text.ends_with(" time zone") => Self::Timestamp,
             _ if text.starts_with("time") && is_local => Self::Time,
             _ => arguments(text, "numeric")
-                .and_then(decimal)
+                .and_then(|arguments| decimal(arguments).or_else(|| wide_decimal(arguments)))
                 .or_else(|| length().map(Self::VarChar))
                 .unwrap_or(Self::Json),
+        }
+    }
+
+    /// Whether the type, or a part of it, has a fixed number of decimal places.
+    pub(super) fn has_scale(&self) -> bool {
+        match self {
+            Self::Decimal { .. } | Self::WideDecimal { .. } => true,
+            Self::List(element) => element.kind.has_scale(),
+            Self::Struct(columns) => columns.list.iter().any(|column| column.kind.has_scale()),
+            _ => false,
         }
     }
 }
@@ -203,6 +245,11 @@ fn decimal(arguments: &str) -> Option<DataType> {
     let scale = scale.trim().parse().ok()?;
     let is_valid = (1..=PRECISION_MAX).contains(&precision) && scale <= precision;
     is_valid.then_some(DataType::Decimal { precision, scale })
+}
+
+fn wide_decimal(arguments: &str) -> Option<DataType> {
+    let scale = arguments.split_once(',')?.1.parse().ok()?;
+    Some(DataType::WideDecimal { scale })
 }
 
 /// Splits at the commas outside of brackets.
@@ -229,6 +276,7 @@ impl fmt::Display for DataType {
                 let whole = precision.saturating_sub(*scale);
                 return write!(f, "at most {whole} digits before the point and {scale} after it");
             }
+            Self::WideDecimal { scale } => return write!(f, "a multiple of 1e{}", -scale),
             Self::Text | Self::Json => "valid Unicode",
             Self::VarChar(length) => return write!(f, "text of at most {length} characters"),
             Self::VarBytes(length) => return write!(f, "text of at most {length} bytes"),

@@ -142,7 +142,18 @@ fn a_database_judges_only_what_it_would_not_round() {
         timestamp with time zone | "2026-01-31 12:00" | "2026-01-31 12:00"
         timestamp without time zone | "infinity" | "infinity"
         timestamp without time zone | "2026-01-31T12:00+01" | "2026-01-31T11:00:00.000000Z"
-        timestamp with time zone[] | ["now"] | ["now"]
+        timestamp with time zone[] | ["epoch"] | ["epoch"]
+        timestamp with time zone | "now" | -
+        date | "Today" | -
+        timestamp with time zone | "2026-01-31 12:00:00 UTC+02:00" | -
+        timestamp with time zone | "Sat Jan 31 2026 12:00:00 GMT-0500" | -
+        timestamp with time zone | "31-Jan-2026 12:00:00 -05" | "31-Jan-2026 12:00:00 -05"
+        numeric(78,0) | 1e60 | "1e60"
+        numeric(78,0) | 19.99 | -
+        numeric(5,-2) | 1200 | "1200"
+        numeric(5,-2) | 1234 | -
+        numeric(4,2)[] | "{0.001}" | -
+        "char" | "abc" | -
         timestamp with time zone[] | [[1760101012],[null]] | [["2025-10-10T12:56:52.000000Z"],[null]]
         numeric(4,2)[] | [0.001] | -
         integer[] | "{1,2}" | "{1,2}"

@@ -20,7 +20,7 @@ mod value;
 pub use added_fields::AddedFields;
 pub(crate) use change_event::is_notice;
 pub use change_event::{ChangeEvent, ChangeKind, ChangedRow, DoubtfulKey, FieldUse, FieldUses};
-pub use data_type::{Column, Columns, DataType};
+pub use data_type::{Column, Columns, DataType, SqlDefinition};
 pub use mapper::{Mapper, MappingError, Row};
 pub use path::FieldPath;
 pub use source::{Found, Notation, Source};

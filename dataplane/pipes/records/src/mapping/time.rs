@@ -29,6 +29,8 @@ const NEUTRAL_WORDS: [&str; 28] = [
     "tue", "wed", "thu", "fri", "sat", "sun", "am", "pm", "ad", "bc", "at", "t", "z", "utc", "gmt",
 ];
 
+const RELATIVE_WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
+
 /// A time, and whether its text said in which time zone it is.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Parsed {
@@ -114,6 +116,21 @@ pub(super) fn may_have_zone(text: &str) -> bool {
                 .any(|word| word.eq_ignore_ascii_case(start))
     };
     after_hour.contains(['+', '-']) || !words.all(is_neutral)
+}
+
+/// Whether a database would store another time than the writer of this text meant. It takes `now` for the time of the insert, and
+/// `GMT+2` for two hours west of Greenwich, as POSIX does.
+pub(super) fn is_misread_by_databases(text: &str) -> bool {
+    let is_relative = |word: &str| {
+        RELATIVE_WORDS
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(word))
+    };
+    let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
+    let after_hour = text.split_once(':').unwrap_or_default().1;
+    let mut pairs = after_hour.as_bytes().windows(2);
+    words.any(is_relative)
+        || pairs.any(|pair| pair[0].is_ascii_alphabetic() && b"+-".contains(&pair[1]))
 }
 
 /// Whether text in an unknown spelling has a time other than midnight. A database would drop that for a date.

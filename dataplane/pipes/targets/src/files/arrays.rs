@@ -27,9 +27,11 @@ pub(super) fn field_of(column: &Column) -> Field {
         DataType::Decimal { precision, scale } => {
             Arrow::Decimal128(*precision, scale.cast_signed())
         }
-        DataType::Text | DataType::VarChar(_) | DataType::VarBytes(_) | DataType::Json => {
-            Arrow::Utf8
-        }
+        DataType::Text
+        | DataType::VarChar(_)
+        | DataType::VarBytes(_)
+        | DataType::WideDecimal { .. }
+        | DataType::Json => Arrow::Utf8,
         DataType::Binary | DataType::Fixed(_) => Arrow::Binary,
         DataType::Date => Arrow::Date32,
         DataType::Time => Arrow::Time64(TimeUnit::Microsecond),

@@ -6,26 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anabranch_crds::pipe::Mapping;
 use anabranch_pipes_records::mapping::{
-    ChangeEvent, ChangeKind, Column, DataType, Mapper, UnmappedFields, Value,
+    ChangeEvent, ChangeKind, Column, Mapper, UnmappedFields, Value,
 };
 use anabranch_pipes_records::{ChangeError, DeliveryError, RecordError, UserRecord};
 
+use super::columns::TableColumn;
 use super::event_fields::{EventColumn, EventFields};
 use crate::connection::quote;
 use crate::upsert::Upsert;
 
 static VERSIONS: AtomicU64 = AtomicU64::new(0);
-
-/// A column that takes values.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TableColumn {
-    pub name: String,
-    pub sql_type: String,
-    /// For a domain, the type below it.
-    pub base_type: String,
-    /// Whether leaving the column out can give something else than NULL.
-    pub has_default: bool,
-}
 
 #[derive(Debug)]
 pub(super) struct Table {
@@ -539,5 +529,5 @@ impl Key {
 }
 
 fn typed(column: &TableColumn) -> Column {
-    Column::optional(&column.name, DataType::of_sql(&column.base_type))
+    Column::optional(&column.name, column.kind.clone())
 }

@@ -8,10 +8,10 @@ import json
 import subprocess
 import threading
 import time
-from pipes.programs import Store
+from pipes.programs import Postgres, Store
 from pipes.stand_ins import StandIn, accept, dead_letters_to, forward, manifests, put, reasons
 from pipes.test_dead_letters import SHARD, ids, to_table
-from pipes.test_formats import stored
+from pipes.test_formats import listed, stored
 from pipes.workers import crash
 
 import psycopg
@@ -73,6 +73,22 @@ def test_rows_arrive_once_although_the_worker_dies(kinesis, server, make_stream,
     start_pipe(manifest)
     assert "0 dead-lettered again" in output(replay)
     assert ids(postgres, "interrupted") == list(range(6))
+
+
+def test_a_replay_waits_for_a_database_that_is_down(kinesis, server, make_stream, start_pipe, start_replay):
+    stream, failures = make_stream(), make_stream()
+    with Postgres() as postgres:
+        fail_all(kinesis, postgres, start_pipe, stream, failures, "down", 3)
+        pipe = start_pipe(manifests({stream: {"to": to_table(postgres, "down"), **dead_letters_to(failures)}}))
+        pipe.wait_for("running")
+        postgres.stop()
+        try:
+            replay = start_replay(stream)
+            eventually(lambda: listed(server, stream).get("Error") or replay.poll() is not None, what="the outage")
+        finally:
+            postgres.start()
+        assert "0 dead-lettered again" in output(replay)
+        assert ids(postgres, "down") == [0, 1, 2]
 
 
 def test_files_arrive_once_although_the_worker_dies(kinesis, server, make_stream, start_pipe, start_replay, postgres):

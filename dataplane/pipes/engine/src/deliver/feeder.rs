@@ -10,16 +10,13 @@ use crate::dead_letters::Stage;
 use crate::deliver::holder::{Checked, Fault, Holder};
 use crate::deliver::queue::{Sender, Signal};
 use crate::model::intake::Decoded;
-use crate::model::retry::RETRY_BACKOFF;
-use crate::run::{Run, within};
-use crate::status::report::Place;
+use crate::run::Run;
 use crate::tasks::Stop;
 
 #[derive(Debug)]
 pub(crate) struct Feeder {
     pub(crate) run: Arc<Run>,
     pub(crate) shard: Text,
-    pub(crate) place: Place,
     pub(crate) lane: Sender,
     pub(crate) holder: Holder,
     /// An earlier worker has finished the records up to here.
@@ -103,17 +100,8 @@ impl Feeder {
         };
         let run = &self.run;
         let batch = Batch::of_files(&run.source, std::slice::from_ref(record), files);
-        let mut backoff = RETRY_BACKOFF;
-        loop {
-            let asking = run.outputs.target.has_file(&batch);
-            match within(run.capabilities.timeout, asking).await {
-                Ok(has_file) => {
-                    run.report.clear(self.place);
-                    return Ok(has_file);
-                }
-                Err(error) => run.outage(self.place, &error, &mut backoff).await?,
-            }
-        }
+        run.wait_for_target(|| run.outputs.target.has_file(&batch))
+            .await
     }
 
     pub(crate) async fn signal(&mut self, signal: Signal) -> Result<(), Stop> {

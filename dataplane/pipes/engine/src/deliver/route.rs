@@ -241,7 +241,6 @@ fn feeder(
     Feeder {
         run: Arc::clone(run),
         shard: shard.id.clone(),
-        place: run.report.new_place(),
         lane,
         holder: Holder::new(run),
         done,

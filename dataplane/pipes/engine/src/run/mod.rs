@@ -29,7 +29,7 @@ use crate::configured::ConfiguredPipe;
 use crate::dead_letters::Stage;
 use crate::memory::budget::Budget;
 use crate::model::intake::Intake;
-use crate::model::retry::{Policy, with_jitter};
+use crate::model::retry::{Policy, RETRY_BACKOFF, with_jitter};
 use crate::progress::journal::Journal;
 use crate::run::services::{Outputs, Reading, Services, ShardEvents};
 use crate::run::standby_gate::StandbyGate;
@@ -182,6 +182,24 @@ impl Run {
         let answer = sending.await;
         self.report.clear(place);
         answer
+    }
+
+    /// Repeats a question to the target until it is answered.
+    pub(crate) async fn wait_for_target<T, F>(&self, ask: impl Fn() -> F) -> Result<T, Stop>
+    where
+        F: Future<Output = Result<T, DeliveryError>>,
+    {
+        let place = self.report.new_place();
+        let mut backoff = RETRY_BACKOFF;
+        loop {
+            match within(self.capabilities.timeout, ask()).await {
+                Ok(answer) => {
+                    self.report.clear(place);
+                    return Ok(answer);
+                }
+                Err(error) => self.outage(place, &error, &mut backoff).await?,
+            }
+        }
     }
 
     /// Reports an error that is not about a record, and waits before the next call.

@@ -31,8 +31,8 @@ use crate::model::intake::Decoded;
 use crate::progress::journal::{Counter, Journal, Owner, STORE_INTERVAL};
 use crate::progress::ledger::{InTarget, Ledger, ReadRecord, Resume};
 use crate::replay::discards::{Discards, RecordPlace};
+use crate::run::Run;
 use crate::run::standby_gate::StandbyGate;
-use crate::run::{Run, within};
 use crate::state::pipe_state::{StoredProgress, TOTALS};
 use crate::state::replay_history::{GENERATION, key_in_target};
 use crate::state::stored::{ReplayOrder, ReplayResult, StoredPosition, TRIM_HORIZON};
@@ -339,12 +339,9 @@ impl Replayer<'_> {
             format!("{key}/replay#{}", lease.generation)
         };
 
-        let checkpoint = within(
-            run.capabilities.timeout,
-            run.outputs.target.checkpoint(&key),
-        )
-        .await
-        .map_err(|error| Stop::Problem(error.to_string()))?;
+        let checkpoint = run
+            .wait_for_target(|| run.outputs.target.checkpoint(&key))
+            .await?;
         let resume = Resume::of(
             stored,
             1,

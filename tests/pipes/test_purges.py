@@ -10,6 +10,7 @@ from pipes.test_catalog import apply, create
 from pipes.test_formats import SHARD, listed
 from pipes.test_handled_letters import Endpoint, dead, output, run
 
+import psycopg
 import pytest
 
 from harness import kinesis as k
@@ -38,6 +39,33 @@ def test_records_that_were_read_ahead_are_dropped_and_counted(server, endpoint, 
     waited = run(server, "pipe", "wait", name)
     assert endpoint.taken == ["new"]
     assert waited.returncode == 3 and "50 records" in waited.stdout + waited.stderr
+
+
+def test_waiting_for_a_blocked_pipe_reports_its_purged_records(server, endpoint):
+    name = "blocked-purged"
+    put(create(server, name), name, "bad-1", "bad-2")
+    apply(server, manifests({name: {"to": {"webhook": {"url": endpoint.url}}}}))
+    eventually(lambda: listed(server, name).get("Blocked"), what="the blocked record")
+
+    output(server, "streams", "purge", name, "--yes")
+    waited = run(server, "pipe", "wait", name)
+    assert waited.returncode == 3 and "2 records" in waited.stdout + waited.stderr
+
+
+def test_a_batch_that_waits_for_a_lock_is_not_committed_after_its_purge(server, postgres):
+    name = "locked"
+    kinesis = create(server, name)
+    postgres.query("CREATE TABLE locked_purged (id int)")
+    apply(server, manifests({name: {"to": {"postgresql": {"url": postgres.url, "table": "locked_purged"}}}}))
+    with psycopg.connect(postgres.url) as blocker:
+        blocker.execute("LOCK TABLE locked_purged IN SHARE MODE")
+        put(kinesis, name, {"id": 1})
+        waiting = "SELECT 1 FROM pg_locks WHERE relation = 'locked_purged'::regclass AND NOT granted"
+        eventually(lambda: postgres.query(waiting), what="the batch")
+        output(server, "streams", "purge", name, "--yes")
+    put(kinesis, name, {"id": 2})
+    assert run(server, "pipe", "wait", name).returncode == 3
+    assert postgres.query("SELECT id FROM locked_purged") == [(2,)]
 
 
 def test_a_mirror_copies_no_record_after_its_purge():

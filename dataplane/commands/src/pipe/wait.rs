@@ -123,7 +123,13 @@ async fn wait_for(
             .as_ref()
             .filter(|pipe| pipe.mirror.is_none())
             .and_then(|pipe| pipe.lag);
-        let is_past_start = lag
+        // After a purge, a pipe may still hold records that are no lag. It counts them when it lets them go.
+        let holds_purged = pipe.as_ref().is_some_and(|pipe| {
+            lag.is_some_and(|lag| lag.records == 0)
+                && (pipe.blocked.is_some() || pipe.waiting_at.is_some())
+        });
+        let measured = lag.filter(|_| !holds_purged);
+        let is_past_start = measured
             .zip(measured_after)
             .is_some_and(|(lag, after)| is_past_start(lag, after));
         // A pipe that has not started with its spec may still move, or never run.
@@ -156,7 +162,7 @@ async fn wait_for(
             print_message(&format!("{name}: {state}"));
             has_warned = true;
         }
-        measured_after = lag.and(Some(waited));
+        measured_after = measured.and(Some(waited));
         sleep(lag.map_or(POLL_INTERVAL, |_| LAG_INTERVAL)).await;
     }
 }

@@ -261,6 +261,11 @@ impl Ledger {
         self.has_all_shards = true;
     }
 
+    pub(crate) fn has_unfinished_records(&self) -> bool {
+        let mut shards = self.shards.values();
+        shards.any(|shard| !shard.progress.is_finished())
+    }
+
     /// The time before which the records of all shards are finished, if it is known.
     pub(crate) fn finished_until(&self) -> Option<i64> {
         let open = self.shards.values().filter(|shard| !shard.is_ended);

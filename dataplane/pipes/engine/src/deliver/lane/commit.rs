@@ -64,6 +64,8 @@ pub(super) async fn commit(
         if is_suspect || kept.is_some() {
             store(run, kept.as_deref().unwrap_or(batch.records)).await?;
         }
+        // The target may have waited long, as for a lock.
+        run.check_purge().await?;
         reply.send(true).unwrap_or_default();
         Ok::<_, Stop>(kept)
     };

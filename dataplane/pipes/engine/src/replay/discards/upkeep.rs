@@ -42,8 +42,9 @@ pub(crate) async fn keep_up(run: Arc<Run>, state: PipeState) -> Result<(), Stop>
             let totals = run.report.totals.lock();
             (totals.sum().discarded, totals.handled_before)
         };
-        if run.report.totals.lock().discarded_ranges() > 0 {
-            // The next run counts again.
+        let has_discards = run.report.totals.lock().discarded_ranges() > 0;
+        if has_discards || run.journal.ledger().has_unfinished_records() {
+            // The next run counts both again, and does not wait for the end of a pause or of a batch window.
             run.check_purge().await?;
         }
         let has_changed = checked != Some((discarded, handled_before));

@@ -4,19 +4,19 @@ use std::collections::HashMap;
 
 use anabranch_pipes_records::DeliveryError;
 use anabranch_pipes_records::mapping::{DataType, SqlDefinition};
-use futures_util::future::try_join;
 use tokio_postgres::{Client, Error, Row};
 
 use super::text;
 use crate::connection::postgres_failure;
 
-/// A view or a foreign table can hide a default.
+/// A view or a foreign table can hide a default. The last value says whether the type needs [`DEFINITIONS`].
 const COLUMNS: &str = "WITH RECURSIVE types AS ( \
         SELECT attnum, atttypid AS type, atttypmod AS modifier FROM pg_attribute \
         WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' \
         UNION ALL SELECT attnum, typbasetype, typtypmod FROM types JOIN pg_type ON pg_type.oid = type WHERE typtype = 'd') \
     SELECT attname::text, format_type(atttypid, atttypmod), format_type(type, modifier), \
-        atthasdef OR attidentity <> '' OR type <> atttypid OR relkind NOT IN ('r', 'p') \
+        atthasdef OR attidentity <> '' OR type <> atttypid OR relkind NOT IN ('r', 'p'), \
+        typnamespace <> 'pg_catalog'::regnamespace OR typname IN ('money', '_money') \
     FROM types JOIN pg_type ON pg_type.oid = type AND typtype <> 'd' \
     JOIN pg_attribute ON attrelid = $1::regclass AND pg_attribute.attnum = types.attnum \
     JOIN pg_class ON pg_class.oid = attrelid ORDER BY types.attnum";
@@ -49,19 +49,24 @@ pub(super) async fn columns(
     client: &Client,
     table: &str,
 ) -> Result<Vec<TableColumn>, DeliveryError> {
-    let parameters = [text(&table)];
-    let answers = try_join(
-        client.query_typed(COLUMNS, &parameters),
-        client.query_typed(DEFINITIONS, &parameters),
-    );
-    let columns = answers.await.and_then(|(columns, types)| {
-        let definitions = definitions(&types)?;
-        columns
-            .iter()
-            .map(|row| column(row, &definitions))
-            .collect()
-    });
+    let columns = read(client, table).await;
     columns.map_err(|error| postgres_failure(&error))
+}
+
+async fn read(client: &Client, table: &str) -> Result<Vec<TableColumn>, Error> {
+    let parameters = [text(&table)];
+    let columns = client.query_typed(COLUMNS, &parameters).await?;
+    // That query scans the catalog, and few tables need it.
+    let has_defined_types = columns.iter().any(|row| row.try_get(4).unwrap_or(true));
+    let definitions = if has_defined_types {
+        definitions(&client.query_typed(DEFINITIONS, &parameters).await?)?
+    } else {
+        HashMap::new()
+    };
+    columns
+        .iter()
+        .map(|row| column(row, &definitions))
+        .collect()
 }
 
 fn column(row: &Row, definitions: &HashMap<String, SqlDefinition>) -> Result<TableColumn, Error> {

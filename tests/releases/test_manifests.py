@@ -50,7 +50,7 @@ CORRECTIONS = {
     "has(self.retention) || !has(oldSelf.retention) || ",
 }
 #: Defaults that the readers of an object apply in place of the schema.
-IMPLIED_DEFAULTS = {"DataStream.spec.retention": "24h"}
+IMPLIED_DEFAULTS = {"DataStream.spec.retention": "24h", "Pipe.spec.from": "TrimHorizon"}
 #: The grammar of Kubernetes' quantities. It replaces the rule `isQuantity`, which cannot read a field without a type.
 QUANTITY = r"^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$"
 SAME = (

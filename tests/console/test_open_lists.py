@@ -21,11 +21,11 @@ def test_an_open_list_follows_the_server(page):
         expect(card.get_by_text("1 dead letter.", exact=True)).to_be_visible()
         expect(card.locator(".record")).to_contain_text("Not acknowledged within the limit of receives")
 
-        # The server does not answer until the failure is shown.
+        # The server does not answer until the read after the replay has failed too.
         page.route("**/ReceiveDeadLetterQueueRecords", lambda route: route.abort())
         button(card, "Replay all").click()
         button(dialog, "Replay").click()
-        expect(card.get_by_role("alert")).to_contain_text("The server does not answer")
+        expect(card.get_by_role("alert")).to_have_text(re.compile("^The server does not answer"))
         expect(card.locator(".record")).to_have_count(0)
         page.unroute("**/ReceiveDeadLetterQueueRecords")
         expect(card.get_by_text("1 dead letter.", exact=True)).to_be_visible()

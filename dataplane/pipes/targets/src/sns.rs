@@ -158,8 +158,9 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
 
     let reason = format!("{}: {}", error.code, without_signed_request(&error.message));
     // One code serves for all parameters, and only the text says which is meant.
-    // Its beginning names the parameter, and the rest may quote a value.
-    let text = error.message.trim_start_matches("Invalid parameter: ");
+    // The parameter comes first, and the rest may quote a value.
+    let named = error.message.split_once("Invalid parameter: ");
+    let text = named.map_or(error.message.as_str(), |(_, text)| text);
     let is_about_message = ["Message ", "Empty message"]
         .iter()
         .any(|start| text.starts_with(start));

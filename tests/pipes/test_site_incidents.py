@@ -64,10 +64,14 @@ def test_a_false_alarm_is_called_off_and_does_not_spoil_the_next_failover(pair):
     wait_for_status(first, "standing by")
     leave_behind(first, second)
 
-    done = first.write("done")
-    assert first.process("billing") == jobs(first) == done
-    for kind, name in (("application", "billing"), ("queue", "jobs")):
-        wait_for_status(first, f"The {kind} {name} stands by, but processes records here")
+    def is_work_reported() -> bool:
+        """Work counts only after a consumer has got its role, and after its last move. Both happen in the background."""
+        done = first.write(k.unique_name("done"))
+        assert first.process("billing") == jobs(first) == done
+        status = first.run("status", "orders")
+        return all(f"The {it} stands by, but processes records here" in status for it in ("application billing", "queue jobs"))
+
+    eventually(is_work_reported, pause=1, what="the warnings", details=lambda: first.run("status", "orders"))
     assert "standing by, but working" in first.run("consumers")
     assert "stands by at this site" in first.run("consumers", "reset", "billing", "--to", "latest", "--watch", "0s", status=1)
     assert "stands by at this site" in first.run("pipe", "move", "audit", "--to", "trim-horizon", status=1)

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pipes.mirrors import create, manifest
+from pipes.programs import OpenSearch
 from pipes.stand_ins import manifests
 from pipes.test_catalog import apply
 from pipes.test_formats import listed
@@ -259,6 +260,18 @@ def test_a_dead_letter_of_the_mirror_is_skipped_at_neither_site(pair):
     assert any(data.startswith(b"large") for data in first.process("billing"))
 
 
+def change(site: Site, number: int, state: str) -> None:
+    data = json.dumps({"id": number, "state": state}).encode()
+    site.kinesis.put_record(StreamName="orders", PartitionKey=str(number), Data=data)
+
+
+def apply_twins(pair: tuple[Site, Site], name: str, to: dict) -> None:
+    for site, is_standby in zip(pair, (False, True), strict=True):
+        apply(site.server, manifests({name: {"stream": "orders", "to": to, "standby": is_standby}}))
+    for site in pair:
+        eventually(lambda site=site: name in site.starts(), what="the position of the twin")
+
+
 class SharedTable:
     """A table that a pipe with `upsert` and its twin keep."""
 
@@ -266,15 +279,7 @@ class SharedTable:
         self.postgres, self.name = postgres, k.unique_name("orders").replace("-", "")
         postgres.query(f"CREATE TABLE {self.name} (id int PRIMARY KEY, state text)")
         upsert = {"key": ["id"], "deleteWhen": [{"data": {"state": ["deleted"]}}]}
-        spec = {"stream": "orders", "to": {"postgresql": {"url": postgres.url, "table": self.name, "upsert": upsert}}}
-        for site, is_standby in zip(pair, (False, True), strict=True):
-            apply(site.server, manifests({self.name: spec | {"standby": is_standby}}))
-        for site in pair:
-            eventually(lambda site=site: self.name in site.starts(), what="the position of the twin")
-
-    def change(self, site: Site, number: int, state: str) -> None:
-        data = json.dumps({"id": number, "state": state}).encode()
-        site.kinesis.put_record(StreamName="orders", PartitionKey=str(number), Data=data)
+        apply_twins(pair, self.name, {"postgresql": {"url": postgres.url, "table": self.name, "upsert": upsert}})
 
     def rows(self) -> dict[int, str]:
         return dict(self.postgres.query(f"SELECT id, state FROM {self.name}"))
@@ -286,28 +291,83 @@ class SharedTable:
 def test_neither_a_repeat_nor_a_late_copy_overwrites_a_newer_row(pair, postgres):
     first, second = pair
     table = SharedTable(pair, postgres)
-    table.change(first, 3, "new")
+    change(first, 3, "new")
     eventually(second.stored, what="the copy")
     first.link.silence()
     for number in (1, 2, 3):
-        table.change(first, number, "paid")
+        change(first, number, "paid")
     table.wait_for({1: "paid", 2: "paid", 3: "paid"})
     first.server.kill()
     second.run("failover")
-    table.change(second, 1, "shipped")
-    table.change(second, 2, "deleted")
+    change(second, 1, "shipped")
+    change(second, 2, "deleted")
     table.wait_for({1: "shipped", 3: "paid"})
 
     first.server.start()
     first.link.repair()
     second.run("pipe", "wait", "mirror-orders")
     assert "dead-lettered or discarded 3 records" in second.run("pipe", "wait", table.name, status=3)
-    assert "arrived late" in second.run("pipe", "dead", table.name)
+    assert "could overwrite a newer row" in second.run("pipe", "dead", table.name)
     assert table.rows() == {1: "shipped", 3: "paid"}
 
     # The mirror has caught up, so a producer that still writes to the first site is not late.
-    table.change(first, 4, "new")
+    change(first, 4, "new")
     table.wait_for({1: "shipped", 3: "paid", 4: "new"})
+
+
+@pytest.mark.nightly
+def test_a_repeat_restores_no_older_document(pair):
+    first, second = pair
+    with OpenSearch() as opensearch:
+
+        def states() -> dict[int, str]:
+            found = opensearch.request("orders/_mget", "POST", {"ids": ["1", "2"]})["docs"]
+            return {it["_source"]["id"]: it["_source"]["state"] for it in found if it.get("found")}
+
+        apply_twins(pair, "index", {"opensearch": {"url": opensearch.url, "index": "orders", "upsert": {"key": ["id"]}}})
+        change(first, 1, "new")
+        eventually(second.stored, what="the copy")
+        for site in pair:
+            site.link.silence()
+        change(first, 1, "paid")
+        eventually(lambda: states() == {1: "paid"}, what="the change that is not copied")
+
+        second.run("failover")
+        change(second, 2, "new")
+        eventually(lambda: 2 in states(), what="the record of the second site")
+        assert states() == {1: "paid", 2: "new"}
+        assert "could overwrite a newer row" in second.run("pipe", "dead", "index")
+
+
+@pytest.mark.nightly
+def test_the_copies_that_a_lost_pipe_has_not_reached_are_written(pair, postgres):
+    first, second = pair
+    table = SharedTable(pair, postgres)
+    first.run("pipe", "pause", table.name)
+    eventually(lambda: listed(first.server, table.name)["State"] == "paused", what="the pause")
+    change(first, 1, "paid")
+    eventually(second.stored, what="the copy")
+    first.server.kill()
+    second.run("failover")
+    second.run("pipe", "resume", table.name)
+    table.wait_for({1: "paid"})
+
+
+@pytest.mark.nightly
+def test_a_pipe_that_is_moved_after_a_failover_fills_its_table_again(pair, postgres):
+    first, second = pair
+    table = SharedTable(pair, postgres)
+    change(first, 1, "paid")
+    eventually(second.stored, what="the copy")
+    table.wait_for({1: "paid"})
+    first.server.kill()
+    second.run("failover")
+    change(second, 2, "new")
+    table.wait_for({1: "paid", 2: "new"})
+
+    postgres.query(f"TRUNCATE {table.name}")
+    second.run("pipe", "move", table.name, "--to", "TrimHorizon")
+    table.wait_for({1: "paid", 2: "new"})
 
 
 @pytest.mark.nightly
@@ -316,13 +376,13 @@ def test_the_backlog_of_a_returning_site_waits_until_it_knows_who_has_the_pipe(p
     table = SharedTable(pair, postgres)
     first.run("pipe", "pause", table.name)
     eventually(lambda: listed(first.server, table.name)["State"] == "paused", what="the pause")
-    table.change(first, 1, "paid")
+    change(first, 1, "paid")
     eventually(second.stored, what="the copy")
     for site in pair:
         site.link.silence()
     second.run("failover")
     second.run("pipe", "resume", table.name)
-    table.change(second, 1, "shipped")
+    change(second, 1, "shipped")
     table.wait_for({1: "shipped"})
 
     leave_behind(first, second)

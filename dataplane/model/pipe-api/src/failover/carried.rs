@@ -176,7 +176,13 @@ impl CarriedPositions {
 
     /// Whether the mirror has yet to catch up after a failover.
     pub fn expects_late_copies(&self) -> bool {
-        self.late_periods.is_open()
+        self.late_periods.open_since().is_some()
+    }
+
+    /// Whether the source has not reported since a failover, so that its pipes may have gone on beyond the copies.
+    pub fn is_silent_since_failover(&self) -> bool {
+        let failover = self.late_periods.open_since();
+        failover.is_some_and(|failover| self.asked_at < failover)
     }
 
     /// Whether a copy of this mirror can be older than an original before it. Both arguments are arrival times.

@@ -94,6 +94,7 @@ fn a_rebuilt_site_stands_by_and_a_third_site_does_not() {
             taken_from: Some(1),
             placed_at: None,
             standby_since: None,
+            lease_generation: None,
         });
         carried([report]).taken_from(own_id).count()
     };
@@ -140,6 +141,7 @@ fn the_positions_in_a_lost_stream_count_until_a_failover_or_for_a_day() {
         taken_from: None,
         placed_at: None,
         standby_since: None,
+        lease_generation: None,
     });
     assert_eq!(after(failed_over), [(290_000, 300_000)]);
 }
@@ -164,6 +166,7 @@ fn a_standby_consumer_does_not_pass_records_while_the_opposite_mirror_has_not_re
             taken_from: Some(1),
             placed_at: None,
             standby_since: None,
+            lease_generation: None,
         });
         start(&carried([report.with_pending_way_back(own_id)]))
     };

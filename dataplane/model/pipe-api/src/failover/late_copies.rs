@@ -27,8 +27,10 @@ impl LatePeriods {
         self.0.is_empty()
     }
 
-    pub(super) fn is_open(&self) -> bool {
-        self.0.last().is_some_and(|last| last.until.is_none())
+    /// The time of the last failover, unless the mirror has caught up since.
+    pub(super) fn open_since(&self) -> Option<LocalTime> {
+        let open = self.0.last().filter(|last| last.until.is_none());
+        open.map(|period| period.failover_at)
     }
 
     /// Notes a failover. The source has last reported at `since`.

@@ -171,6 +171,7 @@ impl<Time: Copy> ConsumerPosition<Time> {
                 taken_from: role.taken_from,
                 placed_at: role.placed_at.map(&convert),
                 standby_since: role.standby_since.map(&convert),
+                lease_generation: role.lease_generation,
             }),
             detail: self.detail,
         }

@@ -44,6 +44,9 @@ pub struct Role<Time = LocalTime> {
     /// When this site learnt that it stands by. A stored role may lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby_since: Option<Time>,
+    /// The generation of a pipe's lease after the failover. A later one shows that a user has moved the pipe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_generation: Option<u64>,
 }
 
 /// The command that has made a consumer active. It orders two failovers that do not know of each other.
@@ -122,6 +125,7 @@ impl Role {
             taken_from: Some(source_id),
             placed_at: Some(now),
             standby_since: None,
+            lease_generation: None,
         }
     }
 
@@ -133,6 +137,7 @@ impl Role {
             taken_from: None,
             placed_at: own.and_then(|own| own.placed_at),
             standby_since: own.and_then(|own| own.standby_since).or(Some(now)),
+            lease_generation: None,
         })
     }
 }

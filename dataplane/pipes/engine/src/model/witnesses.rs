@@ -92,6 +92,9 @@ pub(crate) struct Witnesses {
     /// They decide where copies go, so they are stored with the positions of those copies too.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) spread_keys: SpreadKeys,
+    /// Only in a stored entry: the positions of the same write cover the records of all these copies.
+    #[serde(default)]
+    pub(crate) is_settled: bool,
 }
 
 type ByShard = BTreeMap<ShardId, Vec<Witness>>;

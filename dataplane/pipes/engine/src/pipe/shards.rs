@@ -23,7 +23,7 @@ use crate::progress::ledger::{InTarget, Resume};
 use crate::read::earlier_discards::EarlierDiscards;
 use crate::read::expiry::{self, Expiry};
 use crate::read::late_copies::LateCopies;
-use crate::read::repeats::WrittenCopies;
+use crate::read::repeats::Twin;
 use crate::read::shard_task::ShardTask;
 use crate::run::{Run, within};
 use crate::state::pipe_state::PipeState;
@@ -68,7 +68,7 @@ pub(crate) struct Shards {
     files: Option<FileLane>,
     /// Only a mirror adds to them.
     sightings: Arc<Sightings>,
-    written: Option<Arc<WrittenCopies>>,
+    twin: Option<Arc<Twin>>,
     /// Those of the shards that have not started.
     discarded: BTreeMap<Text, EarlierDiscards>,
     /// The task of a shard sends its ID when it has finished the shard.
@@ -111,7 +111,7 @@ impl Shards {
             polls: false,
             files: None,
             sightings: Arc::default(),
-            written: None,
+            twin: None,
             discarded: BTreeMap::new(),
             ended_sender,
             ended,
@@ -123,9 +123,7 @@ impl Shards {
         let progress = self.state.progress(&self.builder.pipe).await?;
         self.discarded =
             EarlierDiscards::load(&self.run, &self.state, &self.builder.stream).await?;
-        self.written = WrittenCopies::find(&self.run, &self.state)
-            .await?
-            .map(Arc::new);
+        self.twin = Twin::find(&self.run, &self.state).await?.map(Arc::new);
         let listed = self.list().await?;
         let has_positions = !progress.positions.is_empty();
         let opened = progress
@@ -373,7 +371,7 @@ impl Shards {
                 let resent = closed.clone().and_then(|it| ResentMembers::of(listing, it));
                 let position = self.open(&shard, &resume, stored, expiry.as_ref()).await?;
                 ready.push(Ready {
-                    late_copies: LateCopies::new(listing, &position, self.written.clone()),
+                    late_copies: LateCopies::new(listing, &position, self.twin.clone()),
                     shard,
                     resume,
                     position,

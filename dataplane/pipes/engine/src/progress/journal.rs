@@ -238,7 +238,7 @@ impl Journal {
         totals.raise_to(&changes.totals);
         entries.insert(self.counter.key.clone(), json!(totals));
         if self.has_witnesses {
-            entries.extend(self.witness_entries());
+            entries.extend(self.witness_entries(Some(changes)));
         }
         if let Some(mirror) = &self.mirror {
             mirror.write_witnesses().await?;
@@ -252,14 +252,16 @@ impl Journal {
 
     async fn write_witnesses(&self) -> Result<(), Stop> {
         let mut revision = self.revision.lock().await;
-        let entries = self.witness_entries();
+        let entries = self.witness_entries(None);
         self.owner.write(&mut revision, None, entries).await?;
         Ok(())
     }
 
-    fn witness_entries(&self) -> PipeEntries {
-        let witnesses = json!(*self.counter.report.witnesses.lock());
-        PipeEntries::from([(self.key(WITNESSES, ""), witnesses)])
+    /// `changes` has the positions of the same write.
+    fn witness_entries(&self, changes: Option<&Changes>) -> PipeEntries {
+        let mut witnesses = self.counter.report.witnesses.lock().clone();
+        witnesses.is_settled = changes.is_some_and(|changes| self.ledger().ends_with(changes));
+        PipeEntries::from([(self.key(WITNESSES, ""), json!(witnesses))])
     }
 
     pub(crate) fn generation(&self) -> u64 {

@@ -261,6 +261,11 @@ impl Ledger {
         self.has_all_shards = true;
     }
 
+    /// Whether the positions of `changes` cover each record that has been read.
+    pub(crate) fn ends_with(&self, changes: &Changes) -> bool {
+        self.version == changes.version && !self.has_unfinished_records()
+    }
+
     pub(crate) fn has_unfinished_records(&self) -> bool {
         let mut shards = self.shards.values();
         shards.any(|shard| !shard.progress.is_finished())

@@ -1,7 +1,8 @@
 //! Keeps a pipe that upserts from overwriting the rows of a failover with the older records of the site that was lost.
 //!
 //! Those records arrive as copies when their site returns, after the newer originals of this site. The pipe does not know which
-//! rows a record changes, so any such original in the same shard makes a copy a dead letter.
+//! rows a record changes, so any such original in the same shard makes a copy a dead letter. So does a [`Twin`] that may have
+//! written newer rows itself.
 
 use std::sync::Arc;
 
@@ -14,14 +15,15 @@ use anabranch_wire::shapes::{Record, Shard};
 
 use crate::dead_letters::Stage;
 use crate::model::retry::{FailureCondition, Part};
-use crate::read::repeats::WrittenCopies;
+use crate::read::repeats::Twin;
 use crate::run::Run;
 use crate::run::other_sites::Known;
 use crate::run::undeliverable::Undeliverable;
 use crate::status::report::Place;
 use crate::tasks::Stop;
 
-const LATE: &str = "the record has arrived late from the other site, after a failover, and could overwrite a newer row";
+const LATE: &str =
+    "the record is from the other site, and after the failover it could overwrite a newer row";
 
 /// What a failover means for a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,17 +38,13 @@ pub(crate) enum Timing {
 pub(crate) struct LateCopies {
     /// `None` until a pipe that upserts has read a copy.
     known: Option<Arc<Known>>,
-    written: Option<Arc<WrittenCopies>>,
+    twin: Option<Arc<Twin>>,
     /// No original before the next record is newer. A record that this run has not read counts as an original.
     original_at: LocalTime,
 }
 
 impl LateCopies {
-    pub(crate) fn new(
-        shard: &Shard,
-        position: &Position,
-        written: Option<Arc<WrittenCopies>>,
-    ) -> Self {
+    pub(crate) fn new(shard: &Shard, position: &Position, twin: Option<Arc<Twin>>) -> Self {
         let end_of_second = |text: &str| {
             let number: SequenceNumber = text.parse().ok()?;
             Some(LocalTime::from_millis(number.time_secs() * 1_000 + 999))
@@ -59,7 +57,7 @@ impl LateCopies {
         let in_parents = end_of_second(&shard.sequence_number_range.starting_sequence_number);
         Self {
             known: None,
-            written,
+            twin,
             original_at: passed.max(in_parents).unwrap_or(LocalTime::OLDEST),
         }
     }
@@ -85,13 +83,20 @@ impl LateCopies {
             self.original_at = self.original_at.max(arrival);
             return Timing::InOrder;
         };
-        let written = self
-            .written
-            .as_ref()
-            .zip(record.sequence_number.parse().ok());
-        if written.is_some_and(|(copies, number)| copies.contains(mirror, number, arrival.0)) {
+        let twin = self.twin.as_ref().filter(|it| it.is_at_source_of(mirror));
+        let number = record.sequence_number.parse().ok();
+        let is_overtaken = twin.is_some_and(|twin| twin.may_have_overtaken(arrival));
+        let newer_row_at = if is_overtaken {
+            LocalTime::NEVER
+        } else {
+            self.original_at
+        };
+        if twin
+            .zip(number)
+            .is_some_and(|(twin, number)| twin.has_written(number, arrival))
+        {
             Timing::Written
-        } else if carried.is_late(arrival, self.original_at) {
+        } else if carried.is_late(arrival, newer_row_at) {
             Timing::Late
         } else {
             Timing::InOrder

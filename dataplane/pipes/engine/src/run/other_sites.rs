@@ -39,7 +39,7 @@ pub(crate) struct Known {
     /// What each mirror of this site has carried, by its name.
     pub(crate) sources: BTreeMap<String, CarriedPositions>,
     /// That of the pipe at this site.
-    role: Option<Role>,
+    pub(crate) role: Option<Role>,
 }
 
 impl OtherSites {

@@ -15,7 +15,7 @@ use anabranch_pipe_api::failover::{
     Work,
 };
 use anabranch_pipe_api::pipe_state::{
-    HEALTH, MirrorProgress, PAUSED, PipeEntries, PipePhase, StoredPipeHealth,
+    HEALTH, LEASES, MirrorProgress, PAUSED, PipeEntries, PipePhase, StoredPipeHealth,
 };
 use anabranch_queues::Direction;
 use anabranch_wire::dynamodb::TableOperation;
@@ -399,7 +399,12 @@ impl Takeover<'_> {
         let stream = self.stream.name.as_str();
         let source_id = self.carried.report.origin_id;
         let now = local(self.services.now());
-        let role = Role::active(self.role(consumer), source, source_id, now);
+        let mut role = Role::active(self.role(consumer), source, source_id, now);
+        if *kind == PositionKind::Pipe {
+            let stored = entries::read(self.services, name, &[LEASES]).await?;
+            let lease = stored.get(&format!("{LEASES}{name}"));
+            role.lease_generation = lease.and_then(|lease| lease["generation"].as_u64());
+        }
         entries.insert(Role::key(*kind, stream, name), json!(role));
         entries::write(self.services, PipeEntries::new(), entries).await?;
         info!(stream, consumer = name, "consumer is active at this site");

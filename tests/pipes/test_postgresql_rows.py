@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import uuid
 from pipes.stand_ins import dead_letters_to, manifests, put, reasons
+from pipes.test_control import anabranch
 
 import pytest
 
@@ -248,6 +249,14 @@ def test_a_user_needs_no_create_and_lost_transactions_are_repeated(kinesis, make
     deliver(1)
     postgres.query(f"DELETE FROM {name}.events WHERE id > 0; UPDATE {name}.anabranch_positions SET position = '{position}'")
     deliver(2)
+
+
+def test_the_status_names_a_field_of_a_composite_type_that_stops_arriving(server, kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f"CREATE TYPE {name}_place AS (city text, country text); CREATE TABLE {name} (place {name}_place)")
+    stream = make_stream()
+    put(kinesis, stream, {"place": {"city": "Lyon", "country": "FR"}}, *[{"place": {"city": "Lyon"}}] * 20)
+    start_pipe(manifests({stream: to(postgres, name)}))
+    eventually(lambda: "no value for: place.country (20 rows)" in anabranch(server, "status", stream), what="the field")
 
 
 def test_values_in_types_of_the_database_are_exact_or_rejected(kinesis, make_stream, start_pipe, postgres, name):

@@ -53,7 +53,9 @@ impl EmptyColumns {
 
     fn count_nested(&mut self, kind: &DataType, value: &Value<'_>) {
         match (kind, value) {
-            (_, Value::Struct(columns, values)) => self.count(columns, values),
+            (DataType::Struct(columns), Value::Struct(_, values)) => {
+                self.count(columns.list(), values)
+            }
             (DataType::List(element), Value::List(values)) => {
                 for value in values {
                     self.count_nested(&element.kind, value);

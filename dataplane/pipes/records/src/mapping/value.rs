@@ -38,6 +38,28 @@ impl Value<'_> {
         matches!(self, Self::Missing | Self::Null)
     }
 
+    /// Says only which fields the value has, at any depth, so that it can outlive its document.
+    pub fn outline(&self) -> Value<'static> {
+        let outlines = |values: &[Self]| values.iter().map(Self::outline).collect();
+        match self {
+            Self::Missing => Value::Missing,
+            Self::Struct(_, values) => Value::Struct(&[], outlines(values)),
+            Self::List(values) if values.iter().any(Self::has_fields) => {
+                Value::List(outlines(values))
+            }
+            _ => Value::Null,
+        }
+    }
+
+    /// Whether it is a struct, or a list with one.
+    pub fn has_fields(&self) -> bool {
+        match self {
+            Self::Struct(..) => true,
+            Self::List(values) => values.iter().any(Self::has_fields),
+            _ => false,
+        }
+    }
+
     /// Appends the value in the JSON form that PostgreSQL and Redshift read.
     pub fn write_json(&self, output: &mut Vec<u8>) {
         let written = match self {

@@ -55,6 +55,8 @@ pub(super) struct Row {
     change: Change,
     /// For each column, whether the record has a value.
     has_value: Vec<bool>,
+    /// The [outlines](Value::outline) of the values that have fields, with the indexes of their columns.
+    outlines: Vec<(usize, Value<'static>)>,
     /// An object with the names of the columns.
     json: Vec<u8>,
     /// The values of the key, for an upsert.
@@ -204,6 +206,7 @@ impl Table {
             former: None,
             if_missing: None,
             has_value: Vec::new(),
+            outlines: Vec::new(),
             json: Vec::with_capacity(record.data.len()),
             key: Vec::new(),
             unmapped: Vec::new(),
@@ -233,6 +236,10 @@ impl Table {
             .values
             .iter()
             .map(|value| !matches!(value, Value::Missing))
+            .collect();
+        row.outlines = (mapped.values.iter().enumerate())
+            .filter(|(_, value)| value.has_fields())
+            .map(|(index, value)| (index, value.outline()))
             .collect();
         mapped.write_json(self.mapper.columns(), &mut row.json);
         row.unmapped = mapped
@@ -420,10 +427,10 @@ impl Table {
         unmapped.count(&row.unmapped);
         if row.change != Change::Delete {
             let stand_ins = [Value::Missing, Value::Null];
-            let values = row
-                .has_value
-                .iter()
-                .map(|has| &stand_ins[usize::from(*has)]);
+            let values = row.has_value.iter().enumerate().map(|(index, has_value)| {
+                let outline = row.outlines.iter().find(|(column, _)| *column == index);
+                outline.map_or(&stand_ins[usize::from(*has_value)], |(_, value)| value)
+            });
             unmapped.count_values(&self.mapper, values);
         }
     }
@@ -480,6 +487,8 @@ impl Row {
             .map(|name| size_of_val(name) + name.len());
         size_of::<Self>()
             + self.has_value.len()
+            // An estimate: an outline is about as large as the JSON of its value.
+            + if self.outlines.is_empty() { 0 } else { self.json.len() }
             + self.json.capacity()
             + self.key.capacity()
             + self.former.as_deref().map_or(0, Self::memory_bytes)

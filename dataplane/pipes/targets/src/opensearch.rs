@@ -26,7 +26,7 @@ use anabranch_pipes_records::{
 use async_trait::async_trait;
 use base64_simd::STANDARD;
 use jiff::civil::DateTime;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::Instant;
 
@@ -35,7 +35,9 @@ use self::short_ids::ShortIds;
 use self::tombstones::{LIFETIME_MIN, SHARD_TIMEOUT, Tombstones};
 pub use self::versions::VERSIONS;
 use self::versions::Versions;
-use crate::connection::{AwsSigner, BATCH_TIME_MAX, Connector, HttpEndpoint, sensitive_header};
+use crate::connection::{
+    AwsSigner, BATCH_TIME_MAX, Connector, HttpEndpoint, PATH_SEGMENT, sensitive_header,
+};
 use crate::one_by_one::after;
 use crate::state::{PipeStore, ShardStates};
 use crate::upsert::Upsert;
@@ -49,12 +51,6 @@ const ACTION_BYTES: usize = 200;
 const ID_BYTES_MAX: usize = 512;
 /// How often a batch is sent with ever higher versions, before the engine reports the conflict.
 const CONFLICTS_MAX: usize = 5;
-/// What the name of an index needs escaped in a URL.
-const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'_')
-    .remove(b'.')
-    .remove(b'~');
 
 #[derive(Debug)]
 pub struct OpenSearchTarget {

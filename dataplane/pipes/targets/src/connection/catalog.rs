@@ -9,7 +9,7 @@ use std::fmt;
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::{DeliveryError, shorten};
 use iceberg::{Error, ErrorKind, Result, TableIdent, TableRequirement, TableUpdate};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::utf8_percent_encode;
 use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::{Method, StatusCode};
 use serde::Deserialize;
@@ -19,14 +19,8 @@ use tokio::sync::OnceCell;
 
 use super::client::check_url;
 use super::iceberg::{IcebergConnection, Properties, base_url, headers_in};
-use super::{S3Stores, connection_failure, without_signed_request};
+use super::{PATH_SEGMENT, S3Stores, connection_failure, read_body, without_signed_request};
 
-/// All but the unreserved characters of RFC 3986.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 /// The default of `namespace-separator`, which is escaped already.
 const SEPARATOR: &str = "%1F";
 /// A snapshot takes about 1 kB of metadata, so this holds more than two years of commits every five minutes.
@@ -194,14 +188,11 @@ impl CatalogTable {
         request.headers_mut().extend(own_headers);
 
         let mut response = client.execute(request).await.map_err(unreachable)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
-            body.extend_from_slice(&chunk);
-            if body.len() > RESPONSE_BYTES_MAX {
-                let message = "the metadata of the table is too large: expire its snapshots";
-                return Err(DeliveryError::Configuration(message.to_owned()));
-            }
-        }
+        let body = read_body(&mut response, RESPONSE_BYTES_MAX).await;
+        let Some(body) = body.map_err(unreachable)? else {
+            let message = "the metadata of the table is too large: expire its snapshots";
+            return Err(DeliveryError::Configuration(message.to_owned()));
+        };
         let status = response.status();
         Ok(Response { status, body })
     }
@@ -260,7 +251,7 @@ fn table_url(properties: &Properties, table: &TableIdent) -> String {
 }
 
 fn escape(name: &str) -> String {
-    utf8_percent_encode(name, ESCAPED).to_string()
+    utf8_percent_encode(name, PATH_SEGMENT).to_string()
 }
 
 // The properties have keys.

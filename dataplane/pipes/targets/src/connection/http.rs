@@ -8,6 +8,7 @@ use anabranch_domain::with_causes;
 use anabranch_pipes_records::{DeliveryError, Rejection, shorten};
 use anabranch_transfer::{PROGRESS_BYTES, ReceiveError, StallTimer, UploadProgress, drain_time};
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use reqwest::{Body, Client, Method, RequestBuilder, StatusCode, Url};
 
@@ -17,6 +18,12 @@ use super::{AwsSigner, Connector, connection_failure, misconfigured, redirect_po
 
 /// The rest of a response is not read. A bulk response for 10,000 rejected documents fits.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
+/// What a name needs escaped in a URL: all but the unreserved characters of RFC 3986.
+pub(crate) const PATH_SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
 /// Headers that describe the body or the connection.
 const RESERVED_HEADERS: [&str; 4] = [
     "content-length",

@@ -18,7 +18,9 @@ use super::client::{build, check_url, client_builder};
 use super::http::sensitive_header;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
-use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured, redirect_policy};
+use super::{
+    AwsSigner, Connector, S3Stores, connection_failure, misconfigured, read_body, redirect_policy,
+};
 
 /// The header that asks the catalog for temporary credentials for the object store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
@@ -27,6 +29,7 @@ const AUTH_TYPE: &str = "rest.auth.type";
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// The lifetime of a token without `expires_in`.
 const TOKEN_LIFETIME: Duration = Duration::from_mins(10);
+const TOKEN_RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 pub(super) type Properties = HashMap<String, String>;
 
@@ -217,9 +220,12 @@ async fn fetch_token(
     let failed = |error: reqwest::Error| connection_failure(&error, with_causes(&error));
     let request = request.build().map_err(failed)?;
     check_url(request.url())?;
-    let response = client.execute(request).await.map_err(failed)?;
+    let mut response = client.execute(request).await.map_err(failed)?;
     let status = response.status();
-    let body = response.bytes().await.map_err(failed)?;
+    let body = read_body(&mut response, TOKEN_RESPONSE_BYTES_MAX).await;
+    let too_large =
+        || DeliveryError::Target("the response with the OAuth token is too large".to_owned());
+    let body = body.map_err(failed)?.ok_or_else(too_large)?;
     if !status.is_success() {
         let message = format!("no OAuth token: {status}: {}", shorten(&body));
         return Err(match status.as_u16() {

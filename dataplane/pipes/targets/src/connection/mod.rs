@@ -6,6 +6,7 @@
 //! Secret.
 
 mod aws;
+mod body;
 mod catalog;
 mod client;
 mod http;
@@ -29,8 +30,9 @@ use anabranch_crds::pipe::SecretKey;
 use anabranch_pipes_records::DeliveryError;
 
 pub(crate) use self::aws::{AwsCredentials, AwsSigner};
+pub(crate) use self::body::read_body;
 pub(crate) use self::catalog::{CatalogTable, FileAccess, LoadedTable, VendedKeys};
-pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
+pub(crate) use self::http::{HttpEndpoint, HttpResponse, PATH_SEGMENT, sensitive_header};
 pub(crate) use self::postgres::{
     PostgresPool, has_no_room, is_row_error, postgres_failure, quote, quote_table,
 };

@@ -22,6 +22,7 @@ use super::{
     EVENT_BYTES_MAX, FUNCTION_ERROR, INSTANCE, ItemFailures, Pods, QUEUE_WAIT, error_text,
     function_arn, item_failures, kinesis_event, kinesis_record_bytes,
 };
+use crate::connection::read_body;
 use crate::environment::Environment;
 
 /// How long a call may wait until the function is free.
@@ -245,17 +246,11 @@ impl FunctionTarget {
 
 async fn receive(request: RequestBuilder) -> reqwest::Result<Response> {
     let mut response = request.send().await?;
-    let mut body = Vec::new();
-    while body.len() <= RESPONSE_BYTES_MAX
-        && let Some(chunk) = response.chunk().await?
-    {
-        body.extend_from_slice(&chunk);
-    }
-
-    let is_too_large = body.len() > RESPONSE_BYTES_MAX;
-    if is_too_large {
-        body = format!("the response has more than {RESPONSE_BYTES_MAX} bytes").into_bytes();
-    }
+    let body = read_body(&mut response, RESPONSE_BYTES_MAX).await?;
+    let is_too_large = body.is_none();
+    let too_large =
+        || format!("the response has more than {RESPONSE_BYTES_MAX} bytes").into_bytes();
+    let body = body.unwrap_or_else(too_large);
 
     let pod = response.headers().get(INSTANCE);
     Ok(Response {

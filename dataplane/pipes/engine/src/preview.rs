@@ -560,10 +560,11 @@ impl PipePreview {
                     data,
                     folder_values,
                 } => {
-                    for mut piece in self.intake.split_transformed(record, data) {
-                        piece.record.folder_values.clone_from(&folder_values);
-                        changed.push(piece);
-                    }
+                    changed.extend(self.intake.split_transformed(
+                        record,
+                        data,
+                        folder_values.as_ref(),
+                    ));
                 }
                 Transformed::Dropped => {}
                 Transformed::Failed(reason) => return Err(DeliveryError::rejected(reason)),

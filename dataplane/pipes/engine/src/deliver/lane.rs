@@ -534,11 +534,8 @@ async fn transform_batch(
                 data,
                 folder_values,
             } => {
-                let mut pieces = feeder.run.intake.split_transformed(record, data);
-                for piece in &mut pieces {
-                    piece.record.folder_values.clone_from(&folder_values);
-                }
-                pieces
+                let intake = &feeder.run.intake;
+                intake.split_transformed(record, data, folder_values.as_ref())
             }
             Transformed::Dropped => {
                 feeder.run.report.filtered(1);

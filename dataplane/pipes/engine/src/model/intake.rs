@@ -1,9 +1,11 @@
 //! Turns a record of the stream into the user records of a pipe: unpacks, decodes and filters. Pure.
 
+use std::sync::Arc;
+
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{
-    Decoder, Ends, Filter, FilterVerdict, RecordError, Unit, UserRecord, is_blank,
+    Decoder, Ends, Filter, FilterVerdict, FolderValues, RecordError, Unit, UserRecord, is_blank,
 };
 use anabranch_wire::shapes::Record;
 use anabranch_wire::{Aggregate, Blob, Text};
@@ -230,9 +232,18 @@ impl Intake {
     }
 
     /// The user records in what a transformation has made of `record`.
-    pub(crate) fn split_transformed(&self, record: &UserRecord, data: Blob) -> Vec<Decoded> {
+    pub(crate) fn split_transformed(
+        &self,
+        record: &UserRecord,
+        data: Blob,
+        folder_values: Option<&Arc<FolderValues>>,
+    ) -> Vec<Decoded> {
+        let with_data = |data| UserRecord {
+            folder_values: folder_values.cloned(),
+            ..with_data(record, data)
+        };
         if self.keeps_records {
-            return vec![with_data(record, data).into()];
+            return vec![with_data(data).into()];
         }
         let length = data.len();
         let documents = documents(&self.after_transform, data);
@@ -248,7 +259,7 @@ impl Intake {
                         Ends::Piece
                     },
                     is_decoded: data.len() != length,
-                    ..with_data(record, data)
+                    ..with_data(data)
                 },
                 error,
             },

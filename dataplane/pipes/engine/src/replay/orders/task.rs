@@ -445,11 +445,9 @@ fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
             if stage.is_decoded {
                 vec![record.into()]
             } else if stage.is_transformed {
-                let mut pieces = run.intake.split_transformed(&record, record.data.clone());
-                for piece in &mut pieces {
-                    piece.record.folder_values.clone_from(&record.folder_values);
-                }
-                pieces
+                let folder_values = record.folder_values.as_ref();
+                run.intake
+                    .split_transformed(&record, record.data.clone(), folder_values)
             } else {
                 run.intake.split_again(&record, unreadable)
             }

@@ -10,7 +10,7 @@ from runner.part import SKIPPED, Lane, Part, Share, Stage
 TURNS = 6
 
 RUST = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo", "crds", "dataplane", ":(exclude)dataplane/*.md")
-TEST_CRATES = ("tests/autoscale", "tests/bench", "tests/fleet", "tests/fuzz", "tests/simulation")
+TEST_CRATES = ("tests/autoscale", "tests/bench", "tests/counts", "tests/fleet", "tests/fuzz", "tests/simulation")
 WORKSPACE = (*RUST, "operator", "clippy.toml", *TEST_CRATES, "tools/features")
 HARNESS = ("tests/conftest.py", "tests/pytest.ini", "tests/requirements.txt", "tests/harness", "tools/setup")
 SERVER = (*RUST, ":(exclude)*_test.rs", ":(exclude)dataplane/**/tests/**", *HARNESS)

@@ -84,7 +84,7 @@ pub use names::{
     AccountId, ConsumerArn, ConsumerName, KeyId, PodName, QueueArn, QueueName, Region, StreamArn,
     StreamName,
 };
-pub use record::Record;
+pub use record::{Record, RecordView};
 pub use replica::{Bootstrap, ReplicaId, node_of_disk};
 pub use sequence_number::SequenceNumber;
 pub use shard_id::ShardId;

@@ -18,7 +18,34 @@ pub struct Record {
 impl Record {
     /// The bytes that count towards a shard's limits: data and partition key.
     pub fn counted_len(&self) -> usize {
-        self.data.len() + self.partition_key.as_ref().map_or(0, |key| key.len())
+        RecordView::from(self).counted_len()
+    }
+}
+
+/// A record, borrowed from a [`Record`] or from the bytes of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RecordView<'a> {
+    pub partition_key: Option<&'a str>,
+    pub explicit_hash_key: Option<HashKey>,
+    pub data: &'a [u8],
+}
+
+impl RecordView<'_> {
+    /// See [`Record::counted_len`].
+    #[inline]
+    pub fn counted_len(&self) -> usize {
+        self.data.len() + self.partition_key.map_or(0, str::len)
+    }
+}
+
+impl<'a> From<&'a Record> for RecordView<'a> {
+    #[inline]
+    fn from(record: &'a Record) -> Self {
+        Self {
+            partition_key: record.partition_key.as_deref(),
+            explicit_hash_key: record.explicit_hash_key,
+            data: &record.data,
+        }
     }
 }
 

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use anabranch_store::entry::Position;
 use anabranch_store::{DiskMode, FaultyStore};
 
-use crate::leader_history::LeaderHistory;
-use crate::log_state::LogState;
-use crate::membership::Membership;
+use crate::core::log_state::LogState;
 use crate::replica_test::{FIRST, OWN, candidate, entries, follower, last, send, started_on};
-use crate::transport::messages::{AppendEntries, Appended, InstallSnapshot, Payload, Transfer};
-use crate::types::{LeaderId, Vote};
+use crate::values::leader_history::LeaderHistory;
+use crate::values::members::Membership;
+use crate::values::messages::{AppendEntries, Appended, InstallSnapshot, Payload, Transfer};
+use crate::values::types::{LeaderId, Vote};
 use crate::{Divergence, Group, ShardSnapshot};
 
 const SECOND: LeaderId = LeaderId { term: 2, node: 2 };
 const THIRD: LeaderId = LeaderId { term: 3, node: 1 };
 
 /// A replica that has applied the entries of the first leader through index 9.
-async fn committed_on(disk: &Arc<FaultyStore>) -> Group {
+async fn committed_on(disk: &Arc<FaultyStore>) -> Arc<Group> {
     let group = started_on(disk).await;
     send(&group, entries(FIRST, FIRST.at(0), 9, FIRST.at(9))).await;
     wait_until_applied(&group, FIRST.at(9)).await;
@@ -148,7 +148,7 @@ async fn a_diverged_replica_takes_no_leadership_and_helps_no_other() {
     let refused = group.receiver().transfer_leader(transfer).await;
     assert!(refused.expect("it runs").contains("diverged"));
     assert!(group.repair().committed_entry(5).await.is_err());
-    assert!(crate::sync::here(group.journal(), 6).await.is_err());
+    assert!(crate::group::sync::here(group.journal(), 6).await.is_err());
 }
 
 /// The replica has kept its vote, and gives no other until it has the log again.

@@ -1,10 +1,15 @@
-//! Fuzzes the stored values of Raft.
+//! Fuzzes the stored values of Raft, and the lists of entries between pods.
 
-use anabranch_domain::ShardUid;
+use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_fuzz::{fuzz, golden};
+use anabranch_store::entry::EntryBuilder;
+use anabranch_store::keys::LogKey;
 
-use crate::membership::encoding::decode_membership;
-use crate::stored_values::{ShardSnapshot, decode_position, decode_vote};
+use crate::core::log_state::LogState;
+use crate::replica_test::FIRST;
+use crate::values::entry_list::{self, ListedEntry};
+use crate::values::membership_encoding::decode_membership;
+use crate::values::stored::{ShardSnapshot, decode_position, decode_vote};
 
 /// The inputs get the right checksum.
 #[test]
@@ -30,4 +35,20 @@ fn fuzz_memberships() {
     let examples =
         ["joint", "single"].map(|name| golden(&format!("tests/golden/membership-{name}.hex")));
     fuzz(examples, &[], decode_membership);
+}
+
+#[test]
+fn fuzz_entry_lists() {
+    let key = LogKey::new(ShardUid::from_bits(7), 1);
+    let at = LogState::uninitialized(InitialState::open(Timestamp::EPOCH)).entry_position;
+    let list = entry_list::encode(&[ListedEntry {
+        key,
+        committed_end: 1,
+        shard_start: 0,
+        bytes: EntryBuilder::blank(at).place(key.shard, FIRST.at(key.index)),
+    }]);
+    assert!(entry_list::decode(&list).is_ok());
+    fuzz([list.to_vec()], &[], |input| {
+        entry_list::decode(input).is_ok()
+    });
 }

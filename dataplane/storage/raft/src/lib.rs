@@ -1,57 +1,28 @@
-//! Replicates each shard with its own Raft group. The log of the group is the shard's data.
+//! Replicates each shard with its own Raft group, and takes its puts. The log of the group is the shard's data.
 //!
-//! This is the only crate that uses the Raft library, raft-rs. It does not know about batching, limits or API requests:
-//! a [`Group`] takes finished entries and reports when each is committed and applied.
+//! This is the only crate that uses the Raft library, raft-rs. It knows no streams and no API requests. A layer imports only those
+//! below it.
 //!
-//! ```text
-//!  shard ── propose ──► Group ──► replica ──► loop of the pod ──► store (group commit), peers
-//!    ▲                               ▲              │  │
-//!    │                               └── written ───┘  │
-//!    └──────────────────────── outcome ────────────────┘
-//! ```
+//! | Layer | Job |
+//! |---|---|
+//! | `replicas` | The [`Replicas`] of a process: passes puts and messages to the loops, and does the I/O that they ask for. |
+//! | `group` | What has to wait for the disk or for other pods: the start and stop of a [`Group`], elections, membership, repair, trims. |
+//! | `peers` | The connections to other pods, and which of them work. |
+//! | `journal` | A [`Journal`] reaches one replica in its loop, and reads its log from disk. |
+//! | `core` | The state machine that owns the replicas of one loop. |
+//! | `values` | Votes, memberships and messages, and their encodings. |
 //!
 //! **Invariants.** An entry is acknowledged only after a majority has it on stable storage (with asynchronous
 //! durability: in memory) and the leader has applied it. No group has a task or a timer of its own, and an idle
 //! one is stopped. Records are stored only in the log. The state machine is a few integers that follow from the last
 //! entry.
 
-mod archived;
-mod bootstrap;
-mod catch_up;
-mod divergence;
-mod election;
+mod core;
 mod group;
-mod group_settings;
-mod group_state;
-mod in_flight;
 mod journal;
-mod leader_history;
-mod leadership;
-mod leadership_transfer;
-mod lifecycle;
-mod log_start;
-mod log_state;
-mod membership;
-mod message_size;
-mod pod_loop;
-mod proposal_responder;
-mod proto;
-mod quorum;
-mod read_index;
-mod recovery;
-mod repair;
-mod replica;
-mod room;
-mod running;
-mod shard_start;
-mod state_machine;
-mod stored_values;
-mod sync;
-mod term_clock;
-mod throttle;
-mod transport;
-mod trimming;
-mod types;
+mod peers;
+mod replicas;
+mod values;
 
 #[cfg(test)]
 mod divergence_test;
@@ -63,17 +34,22 @@ mod golden_file;
 #[cfg(test)]
 mod replica_test;
 
-pub use divergence::Divergence;
-pub use group::Group;
-pub use group_settings::GroupSettings;
-pub use journal::{Journal, TailCache};
-pub use lifecycle::LeaderState;
-pub use membership::InBucket;
-pub use recovery::PIPELINE_ENTRIES_MAX;
-pub use repair::{Damage, DamageCounts, RepairAttempts, RepairOutcome};
-pub use room::{Room, VolumeRoom};
-pub use shard_start::Unerased;
-pub use stored_values::ShardSnapshot;
-pub use throttle::FollowerThrottle;
-pub use transport::{Directory, Locate, Peers, RaftServer};
-pub use types::Outcome;
+pub use self::core::limits::ShardLimits;
+pub use self::core::puts::budget::{AppendBudget, check_budget};
+pub use self::core::puts::error::{ControlError, Failure};
+pub use self::core::puts::event::{Control, LeaderState};
+pub use self::core::puts::intake::{Intake, PutCounters};
+pub use self::core::replica::Standing;
+pub use self::core::{IfThrottled, ShardAppend};
+pub use self::group::Group;
+pub use self::group::membership::InBucket;
+pub use self::group::repair::{Damage, DamageCounts, RepairAttempts, RepairOutcome};
+pub use self::group::room::{Room, VolumeRoom};
+pub use self::group::settings::GroupSettings;
+pub use self::group::throttle::FollowerThrottle;
+pub use self::journal::Journal;
+pub use self::peers::{Locate, Peers, PodView};
+pub use self::replicas::{Directory, PutRules, RaftServer, Replicas, ReplicasParts};
+pub use self::values::divergence::Divergence;
+pub use self::values::shard_start::Unerased;
+pub use self::values::stored::ShardSnapshot;

@@ -4,37 +4,69 @@ use std::pin::pin;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use anabranch_domain::{Bootstrap, InitialState, ReplicaId, ShardUid, Timestamp};
-use anabranch_store::entry::{EntryBuilder, Position};
+use anabranch_domain::{Bootstrap, InitialState, Record, ReplicaId, ShardUid, Timestamp};
+use anabranch_process::SystemClock;
+use anabranch_shard_api::{Append, PackedAppend};
+use anabranch_store::entry::Position;
 use anabranch_store::{DiskMode, FaultyStore, Store};
 use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use futures_util::FutureExt as _;
+use futures_util::future::try_join_all;
+use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
 
-use crate::catch_up::CatchUp;
-use crate::membership::Membership;
-use crate::transport::messages::{AppendEntries, Appended, Payload, RequestVote, SentEntry};
-use crate::types::{LeaderId, Vote};
-use crate::{FollowerThrottle, Group, GroupSettings, Journal, TailCache};
+use crate::core::puts::budget::Unlimited;
+use crate::values::members::Membership;
+use crate::values::messages::{AppendEntries, Appended, Payload, RequestVote, SentEntry};
+use crate::values::types::{LeaderId, Vote};
+use crate::{Group, GroupSettings, Replicas, ReplicasParts, ShardLimits};
 
 pub(crate) const OWN: u64 = 3;
 pub(crate) const FIRST: LeaderId = LeaderId { term: 1, node: 1 };
 
-fn journal(store: Arc<dyn Store>, shard: u128) -> Arc<Journal> {
-    let shard = ShardUid::from_bits(shard);
-    let cache = TailCache::new(1 << 20);
+/// One loop, in a process without peers.
+pub(crate) fn replicas(store: Arc<dyn Store>, limits: ShardLimits) -> Replicas {
+    let parts = ReplicasParts {
+        store,
+        settings: GroupSettings::one_voter(OWN),
+        limits,
+        clock: Arc::new(SystemClock),
+        budget: Arc::new(Unlimited),
+        on_started: Arc::new(|_, _| ()),
+    };
+    Replicas::with_loops(1, parts)
+}
+
+pub(crate) fn group(replicas: &Replicas, shard: u128, bootstrap: Bootstrap) -> Arc<Group> {
     let initial_state = InitialState::open(Timestamp::EPOCH);
-    Journal::new(shard, initial_state, store, Arc::new(cache))
+    replicas.group(ShardUid::from_bits(shard), initial_state, bootstrap)
+}
+
+fn record_of(bytes: usize) -> PackedAppend {
+    let record = Record {
+        partition_key: Some("key".into()),
+        explicit_hash_key: None,
+        data: vec![0; bytes].into(),
+    };
+    let append = Append {
+        records: vec![record],
+        ..Append::default()
+    };
+    append.pack().expect("it fits")
+}
+
+pub(crate) fn follower(store: Arc<dyn Store>) -> Arc<Group> {
+    follower_in(&replicas(store, ShardLimits::default()), 1)
 }
 
 /// The third of three initial members. It reaches no other.
-pub(crate) fn follower(store: Arc<dyn Store>) -> Group {
+pub(crate) fn follower_in(replicas: &Replicas, shard: u128) -> Arc<Group> {
     let replica = |node| ReplicaId {
         node,
         pod: format!("pool-{node}").parse().expect("a pod's name"),
     };
     let bootstrap = Bootstrap::InitialMembers([1, 2, OWN].map(replica).to_vec());
-    Group::new(journal(store, 1), GroupSettings::one_voter(OWN), bootstrap)
+    group(replicas, shard, bootstrap)
 }
 
 /// `count` blank entries of `leader` after `previous`, of which the log has `committed`.
@@ -78,7 +110,7 @@ fn stored_vote(group: &Group) -> Option<Vote> {
     group.journal().with(|state| state.vote).flatten()
 }
 
-pub(crate) async fn started_on(disk: &Arc<FaultyStore>) -> Group {
+pub(crate) async fn started_on(disk: &Arc<FaultyStore>) -> Arc<Group> {
     let group = follower(disk.clone());
     let probe = entries(FIRST, FIRST.at(0), 0, FIRST.at(0));
     assert_eq!(send(&group, probe).await, Appended::Done);
@@ -187,11 +219,8 @@ async fn a_membership_applies_while_it_is_in_the_log() {
     request.entries[0].payload = Payload::Membership(Membership::without_pods(&[&[1, 2]], &[OWN]));
     send(&group, request).await;
     let is_voter = |group: &Group| {
-        group
-            .receiver()
-            .0
-            .replica()
-            .map(|replica| replica.look(|it| it.members().has_voter(OWN)))
+        let state = group.receiver().0;
+        state.look(|it| it.members().has_voter(OWN))
     };
     assert_eq!(is_voter(&group), Some(false));
     let group = started_on(&disk).await;
@@ -201,34 +230,28 @@ async fn a_membership_applies_while_it_is_in_the_log() {
     assert_eq!(is_voter(&group), Some(true));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_proposals_of_many_shards_are_one_write() {
     let disk = FaultyStore::new();
-    let settings = GroupSettings::one_voter(OWN);
-    let mut groups = Vec::new();
-    for shard in 0..300 {
-        let journal = journal(disk.clone(), shard);
-        let group = Group::new(journal, settings.clone(), Bootstrap::SingleVoter);
-        let leader = group.start().await.expect("it leads");
-        groups.push((group, leader.entry_position));
-    }
+    let replicas = replicas(disk.clone(), ShardLimits::default());
+    let groups = (0..300).map(|shard| group(&replicas, shard, Bootstrap::SingleVoter));
+    let groups: Vec<_> = groups.collect();
+    let append_to_all = || {
+        let appends = groups.iter().map(|group| group.append(record_of(4), None));
+        unconstrained(try_join_all(appends))
+    };
+    append_to_all().await.expect("they lead");
     disk.set(DiskMode::Blocks);
-    let (sender, mut outcomes) = tokio::sync::mpsc::unbounded_channel();
-    for (group, at) in &groups {
-        let sender = sender.clone();
-        group.propose(EntryBuilder::blank(*at), move |outcome| {
-            let _ = sender.send(outcome);
-        });
-    }
-    while disk.blocked_count() == 0 {
-        tokio::task::yield_now().await;
-    }
+    let mut appending = pin!(append_to_all());
+    assert!(
+        timeout(Duration::from_secs(1), &mut appending)
+            .await
+            .is_err()
+    );
     assert_eq!(disk.blocked_count(), 1);
-    assert!(outcomes.is_empty());
     disk.release_blocked();
-    for _ in &groups {
-        assert!(outcomes.recv().await.flatten().is_some());
-    }
+    let appended = appending.await.expect("the disk works");
+    assert!(appended.iter().all(|it| it.first_ordinal == 1));
 }
 
 #[test]
@@ -243,11 +266,7 @@ fn entries_for_a_lagging_follower_are_read_on_a_blocking_thread() {
         send(&follower(store.clone()), request).await;
         let restarted = follower(store);
         restarted.journal().load().await.expect("it loads");
-        let catch_up = CatchUp {
-            journal: restarted.journal().clone(),
-            repair: restarted.repair().clone(),
-            throttle: Arc::new(FollowerThrottle::new(None)),
-        };
+        let catch_up = restarted.catch_up();
         let (release, released) = mpsc::channel::<()>();
         let busy = tokio::task::spawn_blocking(move || released.recv().is_err());
         let mut reading = pin!(catch_up.read(0, None));
@@ -259,4 +278,35 @@ fn entries_for_a_lagging_follower_are_read_on_a_blocking_thread() {
         assert!(busy.await.expect("no panic"));
         assert_eq!(reading.await.expect("readable").entries.len(), 3);
     });
+}
+
+#[tokio::test]
+async fn an_entry_that_is_larger_than_the_tail_cache_leaves_memory_once_it_is_applied() {
+    let limits = ShardLimits {
+        tail_cache_bytes_max: 1,
+        ..ShardLimits::default()
+    };
+    let group = group(
+        &replicas(FaultyStore::new(), limits),
+        1,
+        Bootstrap::SingleVoter,
+    );
+    group.append(record_of(4), None).await.expect("it leads");
+    let journal = group.journal();
+    assert_eq!(journal.tail_start(), journal.visible().map(|it| it.end));
+}
+
+#[tokio::test]
+async fn appends_that_do_not_fit_into_one_round_go_into_the_next() {
+    let replicas = replicas(FaultyStore::new(), ShardLimits::default());
+    let groups = (0..20).map(|shard| group(&replicas, shard, Bootstrap::SingleVoter));
+    let groups: Vec<_> = groups.collect();
+    for first_ordinal in 0..2 {
+        let appends = groups
+            .iter()
+            .map(|group| group.append(record_of(1 << 20), None));
+        let appended = timeout(Duration::from_mins(1), try_join_all(appends)).await;
+        let appended = appended.expect("none is left behind").expect("they lead");
+        assert!(appended.iter().all(|it| it.first_ordinal == first_ordinal));
+    }
 }

@@ -2,6 +2,7 @@
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::shard_state::{AppendNumbers, CallId, CallRun, StoredRun};
+use smallvec::SmallVec;
 
 use crate::{CallAttempt, CallPart, Malformed, ReceivedAttempt, proto as pb};
 
@@ -42,7 +43,7 @@ pub(crate) fn part_with(part: &pb::CallPart, indexes: &[u32]) -> Result<CallPart
     let indexes = indexes
         .iter()
         .map(valid)
-        .collect::<Option<Vec<u16>>>()
+        .collect::<Option<SmallVec<_>>>()
         .filter(|indexes| indexes.is_sorted_by(|one, next| one < next))
         .ok_or(Malformed("indexes"))?;
     Ok(CallPart {

@@ -33,7 +33,7 @@ mod relay_test;
 mod remote;
 
 pub use gateway_reports::GatewayReports;
-pub use interface::append::Append;
+pub use interface::append::{Append, PackedAppend};
 pub use interface::call::{CallAttempt, CallPart, ReceivedAttempt};
 pub use interface::client::{AppendResult, Freshness, ReadMode, Reader, ShardClient, ShardTraffic};
 pub use interface::cluster_health::ClusterHealth;

@@ -1,46 +1,28 @@
 //! The handle of one shard, through which the rest of the process uses it.
 //!
-//! Appends and commands become events in an inbox. The task that posts an event also processes the inbox, unless
-//! another task already does. So the actor needs no task of its own: an append from a single producer is encoded and
-//! proposed on the producer's task, and an idle shard costs only its memory.
+//! It adds what the replica does not know: the faults and the free space of the process, retention, and the bucket.
 
-mod batch_window;
 mod factory;
 mod purge;
-pub(crate) mod restart_backoff;
 mod room;
-mod running_groups;
 mod tail;
 
-use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anabranch_domain::shard_state::StoredRun;
-use anabranch_domain::{HighWatermark, Record, ReplicaId, ShardId, ShardUid, Timestamp};
-use anabranch_raft::{Group, Journal, RepairAttempts};
+use anabranch_domain::{HighWatermark, ReplicaId, ShardId, ShardUid, Timestamp};
+use anabranch_raft::{Control, Failure, Group, Journal, RepairAttempts, Standing};
 use anabranch_shard_api::{
     Append, AppendError, Appended, CallAttempt, ReadBatch, ReadError, ReadFrom, ReadLimits, Resume,
     ShardSummary, Unread,
 };
-use anabranch_store::LogError;
-use bytes::Bytes;
-use parking_lot::Mutex;
+use anabranch_store::{LogError, StoreError};
 
-use self::batch_window::BatchWindow;
 pub(crate) use self::factory::{HandleFactory, SINGLE_REPLICA};
-pub(crate) use self::running_groups::RunningGroups;
 pub use self::tail::Tail;
-use crate::append::actor::{Actor, Context};
-use crate::append::admission::{Budget, Permit};
-use crate::append::batcher::fits;
-use crate::append::event::{Action, Control, Event, QueuedAppend};
-use crate::append::reply::{AppendReply, Reply};
-use crate::error::Failure;
 use crate::health::faults::SUPERSEDED;
-use crate::pod::background::in_background;
 use crate::pod::shared::Shared;
 use crate::read::locate;
 use crate::retention::expiry::Expiry;
@@ -53,11 +35,6 @@ use crate::{ControlError, Trimmed, tier};
 /// Appends to one shard and reads from it. [`ShardRegistry`](crate::ShardRegistry) returns the handle of a shard.
 pub struct ShardHandle {
     group: Arc<Group>,
-    budget: Arc<Budget>,
-    inbox: Mutex<VecDeque<Event>>,
-    actor: Mutex<Actor>,
-    /// A copy of [`Actor::is_batching`] that can be read without the actor's lock.
-    is_batching: AtomicBool,
     has_load_failed: AtomicBool,
     /// Whether the leadership is on its way to a replica with room.
     is_handing_over: AtomicBool,
@@ -65,8 +42,6 @@ pub struct ShardHandle {
     pub(crate) oldest: OldestRecord,
     pub(crate) spans: OldestSpans,
     shared: Arc<Shared>,
-    running_groups: Arc<RunningGroups>,
-    batch_window: Arc<BatchWindow>,
 }
 
 impl ShardHandle {
@@ -74,32 +49,31 @@ impl ShardHandle {
         self.group.journal().shard()
     }
 
-    /// False if the first attempt of `append` must be throttled, because the process or the shard's queue is full.
-    pub(crate) fn has_room_for(&self, append: &mut Append) -> bool {
-        // The queues of a replica that has resigned may be full, but it only redirects the append.
-        if self.check_not_resigned().is_err() {
-            return true;
+    /// What a put with `bytes` finds at this replica.
+    pub(crate) fn standing(self: &Arc<Self>, bytes: usize) -> Standing {
+        let admitted = self.shared.store.admits(bytes);
+        Standing {
+            // The queue of the store also has the entries of shards that other pods lead.
+            is_store_full: matches!(admitted, Err(StoreError::Overloaded { .. })),
+            refusal: (self
+                .check_accepts_puts()
+                .and_then(|()| self.admit(admitted)))
+            .err(),
+            redirects: self.check_not_resigned().is_err() || self.check_leading().is_err(),
+            is_follower: !self.may_lead(),
         }
-        let pod = &self.shared.budget;
-        let bytes = append.stored_len();
-        // A record is a slice of a message for many shards. In a stalled queue, it would keep that whole message in memory.
-        if self.budget.is_stalled(pod) {
-            append.records.iter_mut().for_each(copy_bytes);
-        }
+    }
 
-        // A full shard does not count as an overload of the pod.
-        if !self.budget.has_room_for(bytes) {
-            return false;
-        }
-        let Err(cause) = pod.admit(&**self.journal().store(), bytes) else {
-            return true;
-        };
-        // A follower stores nothing: it only redirects the append to the leader.
-        if self.check_leading().is_err() {
+    /// Whether this replica leads, or will with the next append: as the first replica of a new shard, or as the only one.
+    pub(crate) fn may_lead(&self) -> bool {
+        let leadership = self.group.leadership();
+        if leadership.is_here() {
             return true;
         }
-        pod.note_throttled_append(cause, append.records.len() as u64);
-        false
+        leadership.other_leader().is_none() && {
+            let roles = leadership.roles();
+            roles.leader.is_some() || roles.voters.len() <= 1
+        }
     }
 
     fn check_not_resigned(&self) -> Result<(), Failure> {
@@ -116,14 +90,6 @@ impl ShardHandle {
     pub async fn append(self: &Arc<Self>, append: Append) -> Result<Appended, AppendError> {
         self.check_accepts_puts()?;
         self.append_from(None, append).await
-    }
-
-    /// Like [`Self::append`], for a caller that waits for many shards at once.
-    pub(crate) fn start_append(self: &Arc<Self>, append: Append, reply: AppendReply) {
-        match self.check_accepts_puts() {
-            Ok(()) => self.queue_append(None, append, reply),
-            Err(refusal) => reply.refuse(refusal),
-        }
     }
 
     /// Fails if the bucket has shown that a new record would be in no backup, or get the ordinal of a lost one.
@@ -156,48 +122,20 @@ impl ShardHandle {
         first_ordinal: Option<u64>,
         append: Append,
     ) -> Result<Appended, AppendError> {
-        let (reply, result) = Reply::channel();
-        self.queue_append(first_ordinal, append, reply);
-        result
-            .await
-            .unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))
-    }
-
-    fn queue_append(
-        self: &Arc<Self>,
-        first_ordinal: Option<u64>,
-        append: Append,
-        reply: AppendReply,
-    ) {
-        match self.admit(first_ordinal, &append) {
-            Ok(permit) => self.post_batched(Event::Append(QueuedAppend {
-                append,
-                first_ordinal,
-                permit,
-                reply,
-            })),
-            Err(refusal) => reply.refuse(refusal),
-        }
-    }
-
-    fn admit(
-        self: &Arc<Self>,
-        first_ordinal: Option<u64>,
-        append: &Append,
-    ) -> Result<Permit, AppendError> {
-        let bytes = append.stored_len();
-        if !fits(append, bytes) {
-            return Err(AppendError::TooLarge);
-        }
-        self.check_not_resigned()?;
-        self.check_room()?;
-        // The store must refuse before the append gets a position in the log. A later refusal would leave a gap.
-        let admitted = match first_ordinal {
+        let append = append.pack().map_err(|_| AppendError::TooLarge)?;
+        let bytes = append.records.bytes().len();
+        self.admit(match first_ordinal {
             Some(_) => self.shared.store.admits_state(bytes),
             None => self.shared.store.admits(bytes),
-        };
-        admitted.map_err(|error| Failure::Log(LogError::Store(error)))?;
-        Permit::reserve(&self.budget, &self.shared.budget, bytes)
+        })?;
+        self.group.append(append, first_ordinal).await
+    }
+
+    /// The store must refuse before an append gets a position in the log. A later refusal would leave a gap.
+    fn admit(self: &Arc<Self>, by_store: Result<(), StoreError>) -> Result<(), AppendError> {
+        self.check_not_resigned()?;
+        self.check_room()?;
+        Ok(by_store.map_err(|error| Failure::Log(LogError::Store(error)))?)
     }
 
     /// The records that earlier attempts of a call have stored. Waits for their pending appends, and rejects later ones.
@@ -206,10 +144,7 @@ impl ShardHandle {
         attempt: CallAttempt,
     ) -> Result<Vec<StoredRun>, AppendError> {
         self.check_not_resigned()?;
-        let (reply, result) = Reply::channel();
-        self.post(Event::Lookup { attempt, reply });
-        let answered = result.await;
-        answered.unwrap_or_else(|_| Err(Failure::OutcomeUnknown.into()))?;
+        self.group.fence_call(attempt).await?;
         // A deposed leader would miss what its successor has stored.
         match self.group.read_index().confirm().await {
             Ok(()) => {}
@@ -243,9 +178,7 @@ impl ShardHandle {
 
     async fn control(self: &Arc<Self>, command: Control) -> Result<ShardSummary, ControlError> {
         self.check_not_resigned()?;
-        let (reply, result) = Reply::channel();
-        self.post(Event::Control { command, reply });
-        result.await.unwrap_or(Err(ControlError::OutcomeUnknown))
+        self.group.control(command).await
     }
 
     /// Takes the next step towards the desired replicas. Fails if this replica does not lead. Returns whether the
@@ -255,8 +188,6 @@ impl ShardHandle {
         wanted: &[ReplicaId],
     ) -> Result<bool, ControlError> {
         self.check_not_resigned()?;
-        // Registers the group, so that it is stopped when idle.
-        self.running_groups.add(self);
         let in_bucket = Box::pin(async { self.shared.tier.get()?.not_to_copy(&self.group).await });
         Ok(self
             .group
@@ -271,7 +202,6 @@ impl ShardHandle {
         transfer_target: u64,
     ) -> Result<(), ControlError> {
         self.check_not_resigned()?;
-        self.running_groups.add(self);
         Ok(self.group.leadership_transfer().to(transfer_target).await?)
     }
 
@@ -459,191 +389,15 @@ impl ShardHandle {
         &self.group
     }
 
-    /// Stops the group if this replica had no proposals since `before` and received nothing from other replicas for
-    /// `idle_for`.
-    pub fn stop_if_idle(self: &Arc<Self>, before: Timestamp, idle_for: Duration) {
-        let (is_idle, is_stopped) =
-            self.look_at_actor(|actor| (actor.is_idle_since(before), actor.is_stopped()));
-        if is_idle {
-            // A lagging follower catches up only while the leader's group runs.
-            if self.group.is_fully_replicated() {
-                self.post(Event::Idle);
-            }
-        } else if is_stopped
-            && self.group.is_running()
-            && !self.group.had_message_within(idle_for)
-            && self.group.is_fully_replicated()
-        {
-            let this = self.clone();
-            in_background(async move {
-                this.group.stop().await;
-                this.running_groups.remove(this.uid());
-            });
-        }
-    }
-
-    /// Starts an election if the shard has no leader and it is this replica's turn. Stops leading if leadership was
-    /// lost. Returns immediately.
-    pub fn update_leadership(self: &Arc<Self>) {
-        let leadership = self.group.leadership();
-        leadership.check_quorum();
-        if leadership.gives_way() {
-            self.post(Event::DiskStalled);
-        }
-        if leadership.is_lost() {
-            self.post(Event::LeadershipLost);
-        }
-        // Also after a loss: an actor that never led, as when the replica only handed the shard on, does not stop the group.
-        if leadership.should_campaign() {
-            self.post(Event::Lead);
-        }
-    }
-
     /// Deletes the shard and all its data. Returns after the disk space is freed, because users delete streams to make room
     /// on a full disk.
     pub async fn destroy(self: &Arc<Self>) -> Result<(), LogError> {
-        self.post(Event::Destroyed);
-        let destroyed = self.group.destroy().await;
-        self.running_groups.remove(self.uid());
-        destroyed?;
+        self.group.destroy().await?;
         let store = Arc::clone(self.group.journal().store());
         let release = move || Ok(store.release()?);
         self.group.journal().read_blocking(release).await
     }
-
-    /// Marks the shard as deleted, without touching its data.
-    pub fn mark_destroyed(self: &Arc<Self>) {
-        self.group.journal().mark_destroyed();
-        self.post(Event::Destroyed);
-    }
-
-    fn stopped(self: &Arc<Self>) {
-        // Unregister before the actor sees the event, because the next start registers the group again.
-        self.running_groups.remove(self.uid());
-        self.post(Event::Stopped);
-    }
-
-    /// Reads the state of the actor. Then processes the events that other tasks have posted while the actor was locked.
-    pub(crate) fn look_at_actor<T>(self: &Arc<Self>, look: impl FnOnce(&Actor) -> T) -> T {
-        let seen = look(&self.actor.lock());
-        self.drain_inbox();
-        seen
-    }
-
-    /// Posts an event, and processes the inbox unless another task does.
-    fn post(self: &Arc<Self>, event: Event) {
-        self.inbox.lock().push_back(event);
-        self.drain_inbox();
-    }
-
-    /// Posts an append. If the shard's last entry had several, it waits for others in the [`BatchWindow`].
-    /// A single producer does not wait.
-    fn post_batched(self: &Arc<Self>, event: Event) {
-        let waiting = {
-            let mut inbox = self.inbox.lock();
-            inbox.push_back(event);
-            inbox.len()
-        };
-        if waiting > 1 {
-            self.batch_window.note_joined();
-        } else if self.is_batching.load(Ordering::Relaxed) {
-            self.batch_window.add(self);
-        } else {
-            self.drain_inbox();
-        }
-    }
-
-    pub(crate) fn drain_inbox(self: &Arc<Self>) {
-        // The task that holds the actor checks the inbox again after it releases the lock, so no event is left behind.
-        while !self.inbox.lock().is_empty() {
-            let Some(mut actor) = self.actor.try_lock() else {
-                return;
-            };
-            self.process_events(&mut actor);
-        }
-    }
-
-    fn process_events(self: &Arc<Self>, actor: &mut Actor) {
-        loop {
-            // One by one, so that the inbox keeps its memory.
-            let next_event = || self.inbox.lock().pop_front();
-            let mut events = std::iter::from_fn(next_event).peekable();
-            if events.peek().is_none() {
-                return;
-            }
-            let now = self.shared.clock.now();
-            for event in events.take(EVENTS_PER_DECISION_MAX) {
-                actor.handle(event, now);
-            }
-            let recent = |token| {
-                let numbers = self
-                    .group
-                    .journal()
-                    .with_shard(|shard| shard.recent.find(token));
-                numbers.flatten()
-            };
-            let context = Context {
-                now,
-                recent: &recent,
-                is_now_confirmed: &|| self.shared.clock.is_confirmed(),
-            };
-            while let Some(action) = actor.next_action(&context) {
-                self.perform(action);
-            }
-            self.is_batching
-                .store(actor.is_batching(), Ordering::Relaxed);
-        }
-    }
-
-    /// Executes an action of the actor. Never waits.
-    fn perform(self: &Arc<Self>, action: Action) {
-        let this = self.clone();
-        match action {
-            Action::Propose { ticket, builder } => self.group.propose(builder, move |outcome| {
-                let outcome =
-                    outcome.ok_or_else(|| Failure::of_log(this.group.journal().last_failure()));
-                this.post(Event::ProposalFinished { ticket, outcome });
-            }),
-            Action::Start => {
-                self.running_groups.add(self);
-                in_background(async move {
-                    let started = this.group.start().await;
-                    // Callers only learn that the outcome is unknown, so the cause is logged here.
-                    let shard = this.uid();
-                    let faults = &this.shared.faults;
-                    match &started {
-                        Ok(_) | Err(LogError::NotLeader { .. }) => faults.note_start(shard),
-                        Err(error) => {
-                            tracing::warn!(%shard, %error, "failed to start leading shard");
-                            faults.note_failed_start(shard, error);
-                        }
-                    }
-                    this.post(Event::Started(started));
-                });
-            }
-            Action::Stop => {
-                in_background(async move {
-                    this.group.stop().await;
-                    this.stopped();
-                });
-            }
-            Action::StopFailed => {
-                in_background(async move {
-                    this.group.stop_failed().await;
-                    this.stopped();
-                });
-            }
-        }
-    }
 }
-
-fn copy_bytes(record: &mut Record) {
-    record.data = Bytes::copy_from_slice(&record.data);
-    record.partition_key = record.partition_key.as_deref().map(Into::into);
-}
-
-/// Events that the actor takes before it acts. Other threads may keep adding more.
-const EVENTS_PER_DECISION_MAX: usize = 4_096;
 
 impl fmt::Debug for ShardHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

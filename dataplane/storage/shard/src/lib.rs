@@ -1,10 +1,10 @@
 //! Serves shards: ordered appends that are acknowledged when durable, and reads.
 //!
-//! This crate knows no streams, routing or API requests. [`anabranch_raft`] replicates the log entries and makes them durable.
+//! This crate knows no streams, routing or API requests. [`anabranch_raft`] owns the replicas: it batches appends, replicates them and makes them durable.
 //!
 //! | Folder | Job |
 //! |---|---|
-//! | `handle`, `append`, `read` | A [`ShardHandle`] appends to one shard and reads from it. |
+//! | `handle`, `read` | A [`ShardHandle`] appends to one shard and reads from it. |
 //! | `pod` | What all shards share: the [`ShardRegistry`] of handles, the [`PodBudget`] of memory, and [`Elections`]. |
 //! | `local` | [`ServedShards`] and [`LocalLogs`] are the clients for callers in this process. |
 //! | `server` | [`ShardServer`] is the gRPC service of a shard pod. |
@@ -15,16 +15,13 @@
 //! | `load`, `metrics` | Measurements for the autoscaler and for Prometheus. |
 //!
 //! ```text
-//!  append ─► admission ─► Actor: queue ─► Batcher ─► Group ─► … ─► Actor: reply
+//!  append ─► ServedShards ─► the loop of the replica
 //!  read   ─► locate ─► tail in memory | log on disk | bucket ─► ReadBatch
 //! ```
 
-mod append;
 mod archive;
-mod error;
 mod handle;
 mod health;
-mod limits;
 mod load;
 mod local;
 mod metrics;
@@ -41,16 +38,14 @@ mod golden_file;
 #[cfg(test)]
 mod tests;
 
-pub use append::token_expiry::expire_tokens;
+pub use anabranch_raft::{ControlError, ShardLimits};
 pub use archive::cleanup::ArchiveCleanup;
 pub use archive::copy::{ArchiveCopy, StoredArchive};
 pub use archive::shards::{ArchivedShards, ListedArchive};
-pub use error::ControlError;
 pub use handle::{ShardHandle, Tail};
 pub use health::faults::Faults;
 pub use health::scrub::{Scrubbed, Scrubber};
 pub use health::start_check::StartCheck;
-pub use limits::ShardLimits;
 pub use load::recorder::record_load_history;
 pub use local::logs::LocalLogs;
 pub use local::shards::ServedShards;
@@ -60,6 +55,7 @@ pub use metrics::store::StoreMetrics;
 pub use pod::budget::PodBudget;
 pub use pod::elections::Elections;
 pub use pod::registry::{ShardRegistry, StoredShard};
+pub use pod::token_expiry::expire_tokens;
 pub use retention::erasure::erase_purged;
 pub use retention::rules::RetentionRules;
 pub use retention::trim::Trimmed;

@@ -10,6 +10,7 @@ use anabranch_domain::LoadCounts;
 use anabranch_domain::ids::ShardUid;
 use anabranch_domain::names::StreamName;
 use anabranch_domain::shard_id::ShardId;
+use anabranch_raft::PutCounters;
 use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Metric, MetricFamily};
@@ -71,6 +72,18 @@ pub struct ShardCounters {
     pub fan_out_bytes: AtomicU64,
     /// What a deleted shard with the same labels has counted in these series.
     inherited: LoadCounts,
+}
+
+impl PutCounters for ShardCounters {
+    fn count_stored(&self, records: u64, bytes: u64) {
+        self.incoming_bytes.inc_by(bytes);
+        self.incoming_records.inc_by(records);
+    }
+
+    fn count_refused(&self, records: u64, bytes: u64) {
+        self.refused_bytes.inc_by(bytes);
+        self.refused_records.inc_by(records);
+    }
 }
 
 impl ShardMetrics {

@@ -436,7 +436,7 @@ impl Committer {
             if self.index.position_of(&key)? == Some(from) {
                 frame.add(&Operation::Put {
                     family: Family::Log,
-                    key,
+                    key: key.into(),
                     value,
                 });
             }

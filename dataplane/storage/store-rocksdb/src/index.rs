@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 use anabranch_store::entry::HEADER_LEN;
 use anabranch_store::{Family, KeyRange, StoreError};
 use rocksdb::WriteBatch;
+use smallvec::SmallVec;
 
 pub(crate) use self::relocation::Relocation;
 use crate::fault::io_error;
@@ -46,6 +47,9 @@ const READER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 const POINTER_BYTES: usize = 20;
 pub(crate) const POSITION_BYTES: usize = 12;
+
+/// Only one with a header needs an allocation.
+type EncodedPointer = SmallVec<[u8; POINTER_BYTES]>;
 
 /// Segments with deleted entries.
 pub(crate) struct Deleted {
@@ -430,14 +434,14 @@ pub(crate) fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
     })
 }
 
-fn encode_pointer(value: ValuePointer, start: &[u8]) -> Vec<u8> {
-    [
-        &encode_position(value.position)[..],
-        &value.len.to_be_bytes(),
-        &value.checksum.to_be_bytes(),
-        start,
-    ]
-    .concat()
+fn encode_pointer(value: ValuePointer, start: &[u8]) -> EncodedPointer {
+    let mut pointer = [0; POINTER_BYTES];
+    pointer[..POSITION_BYTES].copy_from_slice(&encode_position(value.position));
+    pointer[12..16].copy_from_slice(&value.len.to_be_bytes());
+    pointer[16..].copy_from_slice(&value.checksum.to_be_bytes());
+    let mut encoded = SmallVec::from_buf(pointer);
+    encoded.extend_from_slice(start);
+    encoded
 }
 
 /// Where a log entry is, and its header if it is large.

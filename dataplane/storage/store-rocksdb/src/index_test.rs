@@ -56,7 +56,7 @@ impl Started {
         let mut frame = FrameBuilder::new();
         frame.add(&Operation::Put {
             family: Family::Log,
-            key: key(index).to_vec(),
+            key: key(index)[..].into(),
             value: vec![1; bytes].into(),
         });
         let frame = self.log.append(frame).expect("written");

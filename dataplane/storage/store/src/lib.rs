@@ -33,4 +33,4 @@ pub use memory::MemoryStore;
 pub use observer::{GroupCommitStats, StoreObserver};
 pub use store::{CommitCallback, Order, Store, commit};
 pub use usage::{Regrouping, Reserve, Usage};
-pub use write_set::{Operation, WriteSet};
+pub use write_set::{Key, Operation, WriteSet};

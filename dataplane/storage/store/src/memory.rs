@@ -37,10 +37,10 @@ fn bounds(range: &KeyRange) -> (Bound<&[u8]>, Bound<&[u8]>) {
 fn apply(families: &mut [Map], operation: Operation) {
     match operation {
         Operation::Put { family, key, value } => {
-            families[slot(family)].insert(key, value);
+            families[slot(family)].insert(key.into_vec(), value);
         }
         Operation::Delete { family, key } => {
-            families[slot(family)].remove(&key);
+            families[slot(family)].remove(&key[..]);
         }
         Operation::DeleteRange { family, range } => {
             families[slot(family)].retain(|key, _| !range.contains(key));

@@ -1,23 +1,28 @@
 //! Atomic writes. Values are reference-counted: the only copy is into the write-ahead log.
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
+use crate::keys::LogKey;
 use crate::{Family, KeyRange};
 
 /// Estimated overhead of an operation beside its key and value, for queue limits.
 const OPERATION_OVERHEAD_BYTES: usize = 32;
+
+/// That of a log entry needs no allocation.
+pub type Key = SmallVec<[u8; LogKey::LEN]>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
     /// Writes `value` under `key`. Replaces an existing value.
     Put {
         family: Family,
-        key: Vec<u8>,
+        key: Key,
         value: Bytes,
     },
     Delete {
         family: Family,
-        key: Vec<u8>,
+        key: Key,
     },
     /// Removes all keys in `range`.
     DeleteRange {
@@ -40,6 +45,13 @@ impl WriteSet {
         Self::default()
     }
 
+    pub fn with_capacity(operations: usize) -> Self {
+        Self {
+            operations: Vec::with_capacity(operations),
+            ..Self::default()
+        }
+    }
+
     /// Writes `value` under `key`. The store may refuse the set with [`crate::StoreError::StorageLow`] if the disk is
     /// nearly full, or with [`crate::StoreError::Overloaded`] if the write queue is full.
     pub fn put(
@@ -60,7 +72,7 @@ impl WriteSet {
         key: impl AsRef<[u8]>,
         value: impl Into<Bytes>,
     ) -> &mut Self {
-        let key = key.as_ref().to_vec();
+        let key = Key::from_slice(key.as_ref());
         let value = value.into();
         self.add(
             key.len() + value.len(),
@@ -69,7 +81,7 @@ impl WriteSet {
     }
 
     pub fn delete(&mut self, family: Family, key: impl AsRef<[u8]>) -> &mut Self {
-        let key = key.as_ref().to_vec();
+        let key = Key::from_slice(key.as_ref());
         self.add(key.len(), Operation::Delete { family, key })
     }
 

@@ -5,6 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::HashKey;
+use crate::Record;
 use crate::throttle::{ReadThrottle, WriteThrottle};
 
 const START: Timestamp = Timestamp::from_secs(1_700_000_000);

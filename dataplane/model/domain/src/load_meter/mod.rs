@@ -21,7 +21,7 @@ use retries::Retries;
 use writes::Writes;
 
 use crate::quota::ShardLimits;
-use crate::{Record, Timestamp};
+use crate::{RecordView, Timestamp};
 
 #[cfg(test)]
 mod load_meter_test;
@@ -104,13 +104,14 @@ pub struct LoadMeter {
 
 impl LoadMeter {
     /// Counts a record that a producer sent, and whether the write limit admitted it.
-    pub fn offer(
+    pub fn offer<'a>(
         &mut self,
-        record: &Record,
+        record: impl Into<RecordView<'a>>,
         is_admitted: bool,
         limits: &ShardLimits,
         now: Timestamp,
     ) {
+        let record = record.into();
         self.advance(now);
         let new = self.retries.share_of_new(record, is_admitted, now);
         let bytes = record.counted_len() as u64;
@@ -162,15 +163,14 @@ impl LoadMeter {
 
 /// Tells the keys of consecutive records apart. FNV-1a, which is quick for short keys.
 #[allow(clippy::cast_possible_truncation, reason = "both halves count")]
-fn key_hash(record: &Record) -> Option<u64> {
+fn key_hash(record: RecordView<'_>) -> Option<u64> {
     let of_explicit =
         |key: crate::HashKey| (key.value() >> 64) as u64 ^ (key.value() as u64).rotate_left(1);
     let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
     let of_text = || {
         Some(
             record
-                .partition_key
-                .as_ref()?
+                .partition_key?
                 .bytes()
                 .fold(0xcbf2_9ce4_8422_2325, step),
         )

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;
 
-use crate::{Record, Timestamp};
+use crate::{RecordView, Timestamp};
 
 /// A record is remembered for one to two generations. The AWS SDKs wait at most 20 s before a retry.
 const GENERATION: Duration = Duration::from_secs(30);
@@ -45,7 +45,7 @@ impl Retries {
     /// The fraction of `record` that is new load: 1 for a new record, 0 for a retry.
     pub(super) fn share_of_new(
         &mut self,
-        record: &Record,
+        record: RecordView<'_>,
         is_admitted: bool,
         now: Timestamp,
     ) -> f64 {
@@ -110,12 +110,12 @@ impl Generation {
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "any 32 bits of the hash")]
-fn fingerprint(record: &Record) -> u32 {
-    let data = &record.data;
+fn fingerprint(record: RecordView<'_>) -> u32 {
+    let data = record.data;
     let (head, rest) = data.split_at(data.len().min(HASHED_BYTES));
     let tail = &rest[rest.len().saturating_sub(HASHED_BYTES)..];
     let keys = (
-        record.partition_key.as_deref(),
+        record.partition_key,
         record.explicit_hash_key.map(crate::HashKey::value),
     );
     let mut hasher = DefaultHasher::new();

@@ -93,20 +93,27 @@ impl ShardState {
                 record_count,
                 tokens,
                 runs,
-            } => self.append(*first_ordinal, *arrival, *record_count, tokens, runs),
+            } => self.append(
+                *first_ordinal,
+                *arrival,
+                *record_count,
+                tokens.iter().copied(),
+                runs.iter().copied(),
+            ),
             ShardCommand::Close { epoch, children } => self.close(*epoch, children),
             ShardCommand::Activate { epoch } => self.activate(*epoch),
             ShardCommand::Blank => Applied::Done,
         }
     }
 
-    fn append(
+    /// Applies a [`ShardCommand::Append`] without collecting its tokens.
+    pub fn append(
         &mut self,
         first_ordinal: u64,
         arrival: Timestamp,
         record_count: u32,
-        tokens: &[TokenOfAppend],
-        runs: &[RunOfEntry],
+        tokens: impl Iterator<Item = TokenOfAppend>,
+        runs: impl Iterator<Item = RunOfEntry>,
     ) -> Applied {
         match self.phase {
             ShardPhase::Open => {}
@@ -130,7 +137,7 @@ impl ShardState {
             );
         }
         for run in runs {
-            self.recent.calls.insert(arrival, first_ordinal, *run);
+            self.recent.calls.insert(arrival, first_ordinal, run);
         }
         Applied::Appended { first_ordinal }
     }

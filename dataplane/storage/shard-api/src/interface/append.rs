@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use anabranch_domain::Record;
 use anabranch_domain::shard_state::AppendToken;
-use anabranch_store::entry::{self, RecordKey};
+use anabranch_store::entry::{self, BatchFull, PackedRecords, RecordKey};
 
-use super::call::{CallPart, remove_at};
+use super::call::{CallPart, is_kept};
 
 /// Records that are appended together: all of them or none, with consecutive ordinals.
 #[derive(Clone, Debug, Default)]
@@ -22,16 +22,39 @@ pub struct Append {
 }
 
 impl Append {
-    /// Removes the records with the ascending `indexes`.
-    pub fn remove(&mut self, indexes: &[usize]) {
-        remove_at(&mut self.records, indexes);
-        if let Some(call) = &mut self.call {
-            remove_at(&mut call.indexes, indexes);
-        }
-    }
-
     /// Bytes that the records take in the log.
     pub fn stored_len(&self) -> usize {
         self.records.iter().map(entry::stored_len).sum()
+    }
+
+    pub fn pack(self) -> Result<PackedAppend, BatchFull> {
+        Ok(PackedAppend {
+            records: PackedRecords::of(self.records.iter().map(Into::into))?,
+            token: self.token,
+            call: self.call,
+            encryption_key: self.encryption_key,
+        })
+    }
+}
+
+/// An [`Append`] whose records have the layout of the log.
+#[derive(Clone, Debug)]
+pub struct PackedAppend {
+    pub records: PackedRecords,
+    pub token: Option<AppendToken>,
+    pub call: Option<CallPart>,
+    pub encryption_key: Option<Arc<RecordKey>>,
+}
+
+impl PackedAppend {
+    /// Removes the records with the ascending `indexes`.
+    pub fn remove(&mut self, indexes: &[usize]) {
+        let mut is_record_kept = is_kept(indexes);
+        let kept = self.records.views().filter(|_| is_record_kept());
+        self.records = PackedRecords::of(kept).expect("they were packed before");
+        if let Some(call) = &mut self.call {
+            let mut is_index_kept = is_kept(indexes);
+            call.indexes.retain(|_| is_index_kept());
+        }
     }
 }

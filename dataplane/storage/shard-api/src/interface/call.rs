@@ -2,6 +2,7 @@
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::shard_state::CallId;
+use smallvec::SmallVec;
 
 /// One HTTP request of an SDK for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,16 +24,19 @@ pub struct ReceivedAttempt {
 pub struct CallPart {
     pub attempt: CallAttempt,
     /// For each record of the append, its index as in a [`CallRun`](anabranch_domain::shard_state::CallRun). Ascending.
-    pub indexes: Vec<u16>,
+    pub indexes: SmallVec<[u16; 8]>,
     /// When the attempt reached the gateway.
     pub received: Timestamp,
 }
 
+/// Says of one item after the other whether its index is not among the ascending `removed`.
+pub(crate) fn is_kept(removed: &[usize]) -> impl FnMut() -> bool {
+    let mut indexes = 0..;
+    move || (indexes.next()).is_some_and(|index| removed.binary_search(&index).is_err())
+}
+
 /// Removes the items with the ascending `indexes`.
 pub(crate) fn remove_at<T>(items: &mut Vec<T>, indexes: &[usize]) {
-    let mut all = 0..;
-    items.retain(|_| {
-        all.next()
-            .is_some_and(|index| indexes.binary_search(&index).is_err())
-    });
+    let mut is_item_kept = is_kept(indexes);
+    items.retain(|_| is_item_kept());
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::shard_state::AppendToken;
 use anabranch_domain::{HashKey, Record};
-use anabranch_store::entry::RecordKey;
+use anabranch_store::entry::{self, PackedRecords, RecordKey};
+use bytes::{Bytes, BytesMut};
 
-use super::append::Append;
+use super::append::PackedAppend;
 use super::call::{CallPart, ReceivedAttempt, remove_at};
 
 /// A record with the hash key that decides its shard: the MD5 of the partition key, the producer's choice, or a random
@@ -63,6 +64,10 @@ impl Attempt {
 }
 
 impl PutPart {
+    pub(crate) fn record_count(&self) -> u32 {
+        u32::try_from(self.places.len()).expect("a request has fewer records")
+    }
+
     /// Removes records. `removed` are ascending indexes into `places`.
     pub fn remove(&mut self, removed: &[usize]) {
         remove_at(&mut self.places, removed);
@@ -71,21 +76,35 @@ impl PutPart {
 }
 
 impl Put<'_> {
-    pub fn records_of(&self, part: &PutPart) -> impl Iterator<Item = &Record> {
+    pub fn records_of(&self, part: &PutPart) -> impl Iterator<Item = &Record> + Clone {
         part.places.iter().map(|&place| &self.records[place].record)
     }
 
-    /// Shares the data of the records.
-    pub fn append_of(&self, part: &PutPart) -> Append {
-        Append {
-            records: self.records_of(part).cloned().collect(),
-            token: Some(part.token),
-            call: self.call.map(|call| CallPart {
-                attempt: call.attempt,
-                indexes: part.indexes.clone(),
-                received: call.received,
-            }),
-            encryption_key: self.encryption_key.cloned(),
+    /// The records of `parts`, one part after the other, in the layout of the log.
+    pub(crate) fn pack<'p>(&self, parts: impl Iterator<Item = &'p PutPart> + Clone) -> Bytes {
+        let records = parts.flat_map(|part| self.records_of(part));
+        let mut buffer = BytesMut::with_capacity(records.clone().map(entry::stored_len).sum());
+        for record in records {
+            entry::pack(record.into(), &mut buffer).expect("the API limits keys and data");
         }
+        buffer.freeze()
+    }
+
+    /// One append for each of `parts`. They share one buffer.
+    pub fn appends_of(&self, parts: &[PutPart]) -> impl Iterator<Item = PackedAppend> {
+        let mut rest = self.pack(parts.iter());
+        parts.iter().map(move |part| {
+            let records = PackedRecords::split_from(&mut rest, part.record_count());
+            PackedAppend {
+                records: records.expect("they were just packed"),
+                token: Some(part.token),
+                call: self.call.map(|call| CallPart {
+                    attempt: call.attempt,
+                    indexes: part.indexes[..].into(),
+                    received: call.received,
+                }),
+                encryption_key: self.encryption_key.cloned(),
+            }
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Sends the parts of a put to one pod, in one message. Small messages share a gRPC stream, and each large one is a unary
 //! call.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use anabranch_domain::Record;
@@ -33,6 +33,8 @@ pub(crate) struct PodAppender {
     window: PodWindow,
     /// Records that were throttled here, and of which the pod does not know yet.
     throttled_records: AtomicU32,
+    /// As of the pod's last response.
+    knows_packed_records: AtomicBool,
 }
 
 impl PodAppender {
@@ -43,6 +45,7 @@ impl PodAppender {
             watch,
             window: PodWindow::new(),
             throttled_records: AtomicU32::new(0),
+            knows_packed_records: AtomicBool::new(true),
         }
     }
 
@@ -88,7 +91,7 @@ impl PodAppender {
     }
 
     fn throttle(&self, part: &PutPart) -> pb::AppendResponse {
-        let count = u32::try_from(part.places.len()).expect("a request has fewer records");
+        let count = part.record_count();
         self.throttled_records.fetch_add(count, Relaxed);
         pb::AppendResponse {
             throttled: (0..count).collect(),
@@ -103,9 +106,24 @@ impl PodAppender {
         time_limit: Duration,
     ) -> Vec<pb::AppendResponse> {
         let pod_time_limit = time_limit.saturating_sub(RESPONSE_MARGIN);
-        let mut request = append_messages::many_to(put, parts.clone(), pod_time_limit);
-        request.throttled_records = self.throttled_records.swap(0, Relaxed);
-        let status = match within(time_limit, self.send_many(request)).await {
+        let sending = async {
+            loop {
+                let is_packed = self.knows_packed_records.load(Relaxed);
+                let mut request = if is_packed {
+                    append_messages::many_to(put, parts.clone(), pod_time_limit)
+                } else {
+                    append_messages::many_to_unpacked(put, parts.clone(), pod_time_limit)
+                };
+                request.throttled_records = self.throttled_records.swap(0, Relaxed);
+                let response = self.send_many(request).await?;
+                let is_known = response.get_ref().knows_packed_records;
+                self.knows_packed_records.store(is_known, Relaxed);
+                if is_known || !is_packed {
+                    return Ok(response);
+                }
+            }
+        };
+        let status = match within(time_limit, sending).await {
             Ok(response) if response.results.len() == parts.len() => return response.results,
             Ok(response) if response.malformed.is_empty() => {
                 Status::internal("the number of results is not that of the appends")
@@ -120,7 +138,7 @@ impl PodAppender {
         &self,
         request: pb::AppendManyRequest,
     ) -> Result<Response<pb::AppendManyResponse>, Status> {
-        if is_large(&request.records) {
+        if is_large(&request) {
             // Boxed, so that the future of a small message stays small.
             return Box::pin(self.client.clone().append_many(request)).await;
         }
@@ -129,9 +147,13 @@ impl PodAppender {
     }
 }
 
-fn is_large(records: &[pb::Record]) -> bool {
-    let bytes: usize = records.iter().map(prost::Message::encoded_len).sum();
-    bytes > STREAMED_BYTES_MAX
+fn is_large(request: &pb::AppendManyRequest) -> bool {
+    let unpacked: usize = request
+        .records
+        .iter()
+        .map(prost::Message::encoded_len)
+        .sum();
+    request.packed_records.len() + unpacked > STREAMED_BYTES_MAX
 }
 
 fn outcome_unknown(status: &Status) -> pb::AppendResponse {

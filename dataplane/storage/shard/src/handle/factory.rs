@@ -4,15 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use anabranch_domain::{Bootstrap, InitialState, ShardUid, Timestamp};
-use anabranch_raft::{Group, GroupSettings, Journal, TailCache};
-use anabranch_store::MemoryStore;
-use parking_lot::Mutex;
+use anabranch_raft::{Group, GroupSettings, Replicas, ReplicasParts};
+use anabranch_store::{LogError, MemoryStore, Store};
+use tracing::warn;
 
 use super::ShardHandle;
-use super::batch_window::BatchWindow;
-use super::running_groups::RunningGroups;
-use crate::append::actor::Actor;
-use crate::append::admission::Budget;
 use crate::pod::shared::Shared;
 use crate::retention::expiry::Expiry;
 use crate::retention::oldest::OldestRecord;
@@ -24,54 +20,54 @@ pub(crate) const SINGLE_REPLICA: u64 = 1;
 #[derive(Clone)]
 pub(crate) struct HandleFactory {
     pub shared: Arc<Shared>,
-    pub running_groups: Arc<RunningGroups>,
-    batch_window: Arc<BatchWindow>,
-    tail_cache: Arc<TailCache>,
 }
 
 impl HandleFactory {
     pub(crate) fn new(shared: Shared) -> Self {
-        let running_groups = RunningGroups::new(shared.clock.clone(), shared.limits.idle_after);
-        Self {
-            running_groups: Arc::new(running_groups),
-            batch_window: Arc::default(),
-            tail_cache: Arc::new(TailCache::new(shared.limits.tail_cache_bytes_max)),
-            shared: Arc::new(shared),
+        let shared = Arc::new(shared);
+        Self { shared }
+    }
+
+    /// The parts of replicas whose logs are in `store`.
+    pub(crate) fn parts(&self, store: Arc<dyn Store>, settings: GroupSettings) -> ReplicasParts {
+        // Weak, because the faults keep the store open.
+        let faults = Arc::downgrade(&self.shared.faults);
+        let on_started = move |shard, error: Option<&LogError>| match (faults.upgrade(), error) {
+            (Some(faults), None) => faults.note_start(shard),
+            // Callers only learn that the outcome is unknown, so the cause is logged here.
+            (Some(faults), Some(error)) => {
+                warn!(%shard, %error, "failed to start leading shard");
+                faults.note_failed_start(shard, error);
+            }
+            (None, _) => {}
+        };
+        ReplicasParts {
+            store,
+            settings,
+            limits: self.shared.limits,
+            clock: self.shared.clock.clone(),
+            budget: self.shared.budget.clone(),
+            on_started: Arc::new(on_started),
         }
     }
 
-    /// The log of a shard on the disk of this process. It is not loaded yet.
-    pub(crate) fn journal(&self, uid: ShardUid, initial_state: InitialState) -> Arc<Journal> {
-        let store = self.shared.store.clone();
-        Journal::new(uid, initial_state, store, self.tail_cache.clone())
-    }
-
-    pub(crate) fn handle(&self, group: Group) -> Arc<ShardHandle> {
-        let uid = group.journal().shard();
-        let limits = self.shared.limits;
+    pub(crate) fn handle(&self, group: Arc<Group>) -> Arc<ShardHandle> {
         Arc::new(ShardHandle {
-            group: Arc::new(group),
-            budget: Arc::new(Budget::new(limits.shard_inflight_bytes_max)),
-            inbox: Mutex::default(),
-            actor: Mutex::new(Actor::new(uid, limits)),
-            is_batching: AtomicBool::new(false),
+            group,
             has_load_failed: AtomicBool::new(false),
             is_handing_over: AtomicBool::new(false),
             expiry: Expiry::default(),
             spans: OldestSpans::default(),
             oldest: OldestRecord::default(),
             shared: self.shared.clone(),
-            running_groups: self.running_groups.clone(),
-            batch_window: self.batch_window.clone(),
         })
     }
 
     /// A shard with an empty log in memory.
     pub(crate) fn in_memory(&self, uid: ShardUid) -> Arc<ShardHandle> {
-        let store = Arc::new(MemoryStore::new());
-        let initial_state = InitialState::open(Timestamp::EPOCH);
-        let journal = Journal::new(uid, initial_state, store, self.tail_cache.clone());
         let settings = GroupSettings::one_voter(SINGLE_REPLICA);
-        self.handle(Group::new(journal, settings, Bootstrap::SingleVoter))
+        let replicas = Replicas::with_loops(1, self.parts(Arc::new(MemoryStore::new()), settings));
+        let initial_state = InitialState::open(Timestamp::EPOCH);
+        self.handle(replicas.group(uid, initial_state, Bootstrap::SingleVoter))
     }
 }

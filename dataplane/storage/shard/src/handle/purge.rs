@@ -20,11 +20,7 @@ impl ShardHandle {
         };
         // A move appends an entry, which the purge of a closed shard covers too. So only records are a reason to move.
         if index > self.journal().shard_start() && !matches!(self.has_records().await, Ok(false)) {
-            let moved = self.group.move_shard_start(index).await;
-            if self.group.is_running() {
-                self.running_groups.add(self);
-            }
-            moved?;
+            self.group.move_shard_start(index).await?;
         }
         self.trim_before(index).await?;
         Ok(true)

@@ -32,7 +32,6 @@ impl ShardHandle {
         if self.is_handing_over.swap(true, Ordering::Relaxed) {
             return;
         }
-        self.running_groups.add(self);
         let this = Arc::clone(self);
         in_background(async move {
             if let Err(error) = this.group.leadership_transfer().to_room().await {

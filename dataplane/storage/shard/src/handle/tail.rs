@@ -26,13 +26,12 @@ impl Tail {
     pub async fn past(&self, end_index: u64) -> Result<HighWatermark, ReadError> {
         let journal = self.shard.journal();
         loop {
-            let advanced = journal.advanced().notified();
             // After a failure, the log is reloaded and may have more entries than were announced.
             match self.shard.high_watermark().await {
                 Ok(high_watermark) if high_watermark.end_index > end_index => {
                     return Ok(high_watermark);
                 }
-                Ok(_) => advanced.await,
+                Ok(_) => journal.wait_past(end_index).await,
                 Err(ReadError::Log(LogError::Reloading)) => {}
                 Err(error) => return Err(error),
             }

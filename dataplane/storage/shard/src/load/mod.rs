@@ -1,8 +1,6 @@
 //! Measures the traffic of each shard, for the autoscaler and the console.
 
 pub(crate) mod histories;
-pub(crate) mod meters;
 pub(crate) mod recorder;
 #[cfg(test)]
 mod reports_test;
-pub(crate) mod sketches;

@@ -38,7 +38,7 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
             ticks.tick().await;
             let now = served.clock.now();
             for slot in served.slots.all() {
-                slot.free_idle_meter(now);
+                served.with_intake(slot.shard.uid, |intake| intake.free_idle_meter(now));
             }
             read_counters(&served, now.minus(period / 2));
             if now.saturating_since(saved) >= SAVE_INTERVAL {

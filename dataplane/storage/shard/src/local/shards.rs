@@ -15,6 +15,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use anabranch_domain::load_meter::{LoadReport, Read};
+use anabranch_domain::load_sketch::LoadSketch;
+use anabranch_domain::throttle::ReadThrottle;
 use anabranch_domain::{HighWatermark, ShardPhase, ShardUid};
 use anabranch_process::{Clock, Holder, Reservation};
 use anabranch_shard_api::{
@@ -23,7 +25,6 @@ use anabranch_shard_api::{
 };
 use tokio::time::{Instant, timeout_at};
 
-pub(crate) use self::appends::{IfThrottled, SlotAppend};
 use crate::load::histories::LoadHistories;
 use crate::local::slots::{Slot, Slots};
 use crate::local::throttles::Throttles;
@@ -81,7 +82,7 @@ impl ServedShards {
         mode: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
         let slot = self.slots.of(shard_ref);
-        let handle = slot.handle(&self.registry);
+        let handle = self.handle(shard_ref);
         let (batch, _) = self.read_from(&slot, &handle, from, limits, mode).await?;
         Ok(batch)
     }
@@ -143,25 +144,25 @@ impl ServedShards {
     /// Counts a `GetRecords` call against the shard's limit.
     pub(crate) fn admit_poll(&self, slot: &Slot, from: ReadFrom) -> Result<(), ReadError> {
         let now = self.clock.now();
-        let mut state = slot.state.lock();
-        let limiters = state.limiters(&self.throttles, slot.shard.uid, now);
-        if limiters.read.admit_call(now).is_ok() {
+        if slot.limit_read(&self.throttles, now, |reads| reads.admit_call(now).is_ok()) {
             return Ok(());
         }
-        let limits = limiters.limits;
-        if let ReadFrom::Resume(Resume { ordinal, .. }) | ReadFrom::Ordinal(ordinal) = from {
-            state.meter(&limits).read_throttled(ordinal, now);
+        if let ReadFrom::Resume(Resume { ordinal, .. }) | ReadFrom::Ordinal(ordinal) = from
+            && let Some(handle) = self.registry.get(slot.shard.uid)
+        {
+            self.change_intake(slot, &handle, |it| it.measure_throttled_read(ordinal, now));
         }
-        drop(state);
         slot.counters(&self.metrics).read_throttled.inc();
         Err(ReadError::Throttled)
     }
 
     /// Undoes [`Self::admit_poll`] for a call that will be made again.
     pub(crate) fn give_back_poll(&self, slot: &Slot) {
-        let mut state = slot.state.lock();
-        let limiters = state.limiters(&self.throttles, slot.shard.uid, self.clock.now());
-        limiters.read.give_back_call();
+        slot.limit_read(
+            &self.throttles,
+            self.clock.now(),
+            ReadThrottle::give_back_call,
+        );
     }
 
     /// Counts a consumer's read of an open shard.
@@ -186,18 +187,31 @@ impl ServedShards {
 
     pub(crate) fn meter(&self, slot: &Slot, read: Read) {
         let now = self.clock.now();
-        let mut state = slot.state.lock();
-        let limits = state.limiters(&self.throttles, slot.shard.uid, now).limits;
-        state.meter(&limits).read(read, now);
+        if let Some(handle) = self.registry.get(slot.shard.uid) {
+            self.change_intake(slot, &handle, |intake| intake.measure_read(read, now));
+        }
+    }
+
+    /// `None` if the shard is idle or closed.
+    pub(crate) fn report_of(&self, shard: ShardUid) -> Option<LoadReport> {
+        let now = self.clock.now();
+        let report = self.with_intake(shard, |intake| intake.report(now))?;
+        report.filter(|_| !self.is_closed(shard))
+    }
+
+    /// `None` if the shard had no writes.
+    pub(crate) fn sketch_of(&self, shard: ShardUid) -> Option<LoadSketch> {
+        self.with_intake(shard, |intake| intake.sketch())?
     }
 
     /// The load reports of the open shards with recent traffic.
     pub(crate) fn reports(&self) -> Vec<(Arc<Slot>, LoadReport)> {
-        let now = self.clock.now();
-        let slots = self.slots.all().into_iter();
-        let reports = slots.filter_map(|slot| slot.report(now).map(|report| (slot, report)));
-        reports
-            .filter(|(slot, _)| !self.is_closed(slot.shard.uid))
+        let with_report =
+            |slot: Arc<Slot>| self.report_of(slot.shard.uid).map(|report| (slot, report));
+        self.slots
+            .all()
+            .into_iter()
+            .filter_map(with_report)
             .collect()
     }
 
@@ -208,7 +222,7 @@ impl ServedShards {
     /// False if the shard is known to be closed, or to be led by another replica or by none.
     pub(crate) fn takes_puts(&self, shard: ShardUid) -> bool {
         let handle = self.registry.get(shard);
-        handle.is_none_or(|handle| !is_closed(&handle) && may_lead(&handle))
+        handle.is_none_or(|handle| !is_closed(&handle) && handle.may_lead())
     }
 
     pub async fn high_watermark(
@@ -243,10 +257,7 @@ impl ServedShards {
     pub fn charge_read(&self, shard_ref: ShardRef<'_>, bytes: u64, records: u64) {
         let now = self.clock.now();
         let slot = self.slots.of(shard_ref);
-        let mut state = slot.state.lock();
-        let limiters = state.limiters(&self.throttles, shard_ref.uid, now);
-        limiters.read.charge(now, bytes);
-        drop(state);
+        slot.limit_read(&self.throttles, now, |reads| reads.charge(now, bytes));
         let counters = slot.counters(&self.metrics);
         counters.outgoing_bytes.inc_by(bytes);
         counters.outgoing_records.inc_by(records);
@@ -261,9 +272,8 @@ impl ServedShards {
     pub fn admit_iterator(&self, shard_ref: ShardRef<'_>) -> Result<(), ReadError> {
         let now = self.clock.now();
         let slot = self.slots.of(shard_ref);
-        let mut state = slot.state.lock();
-        let limiters = state.limiters(&self.throttles, shard_ref.uid, now);
-        let admitted = limiters.read.admit_iterator_call(now);
+        let admitted =
+            slot.limit_read(&self.throttles, now, |reads| reads.admit_iterator_call(now));
         admitted.map_err(|_| ReadError::Throttled)
     }
 
@@ -278,6 +288,9 @@ impl ServedShards {
     /// Removes the rate limiters, metrics and load measurements of deleted shards.
     pub fn remove_deleted(&self, deleted: &HashSet<ShardUid>) {
         self.slots.remove(deleted);
+        for handle in deleted.iter().filter_map(|uid| self.registry.get(*uid)) {
+            handle.group().with_intake(Option::take);
+        }
         self.metrics.remove_deleted(deleted);
         self.histories.remove_deleted(deleted);
     }
@@ -368,18 +381,6 @@ pub(crate) async fn wait_past(handle: &Arc<ShardHandle>, end_index: u64, deadlin
 pub(crate) fn is_closed(handle: &ShardHandle) -> bool {
     let end = handle.journal().high_watermark();
     end.is_some_and(|end| end.phase == ShardPhase::Closed)
-}
-
-/// Whether this replica leads, or will with the next append: as the first replica of a new shard, or as the only one.
-pub(crate) fn may_lead(handle: &ShardHandle) -> bool {
-    let leadership = handle.group().leadership();
-    if leadership.is_here() {
-        return true;
-    }
-    leadership.other_leader().is_none() && {
-        let roles = leadership.roles();
-        roles.leader.is_some() || roles.voters.len() <= 1
-    }
 }
 
 impl fmt::Debug for ServedShards {

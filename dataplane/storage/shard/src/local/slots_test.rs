@@ -1,4 +1,4 @@
-//! Tests the limits and the handle that the slot of a shard keeps between requests.
+//! Tests the limits and the measurements that a shard keeps between requests.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use anabranch_domain::{
     Bootstrap, HashKeyRange, InitialState, Resolution, ShardId, ShardUid, Timestamp,
 };
 use anabranch_process::{Clock, StateCache};
+use anabranch_raft::{IfThrottled, ShardAppend};
 use anabranch_shard_api::{AppendError, AppendResult, Attempt, ShardRef, ShardTuning as _};
 use tokio_util::sync::CancellationToken;
 
-use crate::local::shards::{IfThrottled, SlotAppend};
 use crate::tests::handle_test::{World, records};
 use crate::tests::serving_test::appended;
 use crate::{ServedShards, ShardMetrics, Throttles, record_load_history};
@@ -54,17 +54,15 @@ async fn put_ten(served: &ServedShards, uid: ShardUid) -> AppendResult {
         id: ShardId::FIRST,
         range: HashKeyRange::ALL,
     });
-    let append = records(&["x"; 10]);
-    let attempt = Attempt::First;
-    let appends = vec![SlotAppend {
-        slot,
-        append,
-        attempt,
+    let appends = vec![ShardAppend {
+        shard: uid,
+        append: records(&["x"; 10]).pack().expect("it is small"),
+        attempt: Attempt::First,
     }];
-    served
-        .append_all(appends, IfThrottled::AppendOthers, None)
-        .await
-        .remove(0)
+    let results = served.append_all(appends, IfThrottled::AppendOthers, None, |_| {
+        Some(slot.clone())
+    });
+    results.await.remove(0).expect("it has a slot")
 }
 
 async fn taken(served: &ServedShards, uid: ShardUid) -> usize {

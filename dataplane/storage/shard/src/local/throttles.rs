@@ -1,12 +1,9 @@
-//! Holds the throughput limits and the rate limiters of each shard.
-//!
-//! The arithmetic is in `anabranch_domain::throttle`. A restart fills all buckets, as AWS's own failover does.
+//! Holds the throughput limits of each shard.
 
 use std::collections::{HashMap, HashSet};
 
+use anabranch_domain::ShardUid;
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::throttle::{ReadThrottle, WriteThrottle};
-use anabranch_domain::{ShardUid, Timestamp};
 use parking_lot::Mutex;
 
 #[derive(Debug)]
@@ -16,14 +13,6 @@ pub struct Throttles {
     fallback: ShardLimits,
     /// Limits of individual shards.
     overrides: Mutex<HashMap<ShardUid, ShardLimits>>,
-}
-
-#[derive(Debug)]
-pub(crate) struct ShardRateLimiters {
-    pub limits: ShardLimits,
-    pub write: WriteThrottle,
-    /// Shared by all callers of `GetRecords`.
-    pub read: ReadThrottle,
 }
 
 impl Throttles {
@@ -66,16 +55,5 @@ impl Throttles {
             .collect();
         *known = overrides;
         changed
-    }
-}
-
-impl ShardRateLimiters {
-    /// Starts with full buckets.
-    pub(crate) fn new(limits: ShardLimits, now: Timestamp) -> Self {
-        Self {
-            limits,
-            write: WriteThrottle::new(&limits, now),
-            read: ReadThrottle::new(&limits, now),
-        }
     }
 }

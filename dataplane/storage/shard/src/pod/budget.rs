@@ -4,15 +4,14 @@
 //! Invariant: only the first attempt of an append is throttled here, before any of it is stored.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anabranch_domain::health::OVERLOADED_AFTER;
 use anabranch_domain::shard_state::{BytesByAge, RetryWindow};
 use anabranch_process::{Admission, MemoryPool, Overload};
-use anabranch_shard_api::ServerProblem;
-use anabranch_store::{Store, StoreError};
+use anabranch_raft::{AppendBudget, check_budget};
+use anabranch_shard_api::{AppendError, ServerProblem};
 use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
-use tokio::time::Instant;
 
 use crate::ShardLimits;
 
@@ -31,7 +30,6 @@ pub struct PodBudget {
     tokens_left: AtomicUsize,
     /// The entries that reads hold. It has half of the memory for reads, because a response is a copy of them.
     pub(crate) reads: MemoryPool,
-    created: Instant,
     throttled: IntCounterVec,
     window_seconds: IntGauge,
     window_bytes: IntGauge,
@@ -50,7 +48,6 @@ impl PodBudget {
             token_bytes_max: limits.token_bytes_max,
             tokens_left: AtomicUsize::new(usize::MAX),
             reads: MemoryPool::new(limits.read_bytes_max / 2),
-            created: Instant::now(),
             throttled: IntCounterVec::new(throttled, &["cause"]).expect("the names are valid"),
             window_seconds: gauge(
                 "anabranch_retry_window_seconds",
@@ -98,22 +95,11 @@ impl PodBudget {
         })
     }
 
-    pub(crate) fn millis_at(&self, time: Instant) -> u64 {
-        u64::try_from((time - self.created).as_millis()).unwrap_or(u64::MAX)
-    }
-
-    /// Counts the `records` of an append that was throttled for `cause`.
-    pub(crate) fn note_throttled_append(&self, cause: &'static str, records: u64) {
-        self.appends.note_refused();
-        self.throttled.with_label_values(&[cause]).inc_by(records);
-    }
-
     /// Admits the first attempt of an append with `bytes`. The error is the value of the metric's label `cause`.
-    pub(crate) fn admit(&self, store: &dyn Store, bytes: usize) -> Result<(), &'static str> {
+    fn admit(&self, bytes: usize, is_store_full: bool) -> Result<(), &'static str> {
         let fits = self.appends.check(bytes + Admission::OVERHEAD_BYTES);
         fits.map_err(Overload::name)?;
-        // The queue of the store also has the entries of shards that other pods lead.
-        if let Err(StoreError::Overloaded { .. }) = store.admits(bytes) {
+        if is_store_full {
             return Err(Overload::Memory.name());
         }
         let left = &self.tokens_left;
@@ -132,5 +118,63 @@ impl PodBudget {
     pub(crate) fn report_retry_window(&self, length: Duration, bytes: usize) {
         self.window_seconds.set(length.as_secs().cast_signed());
         self.window_bytes.set((bytes as u64).cast_signed());
+    }
+}
+
+impl AppendBudget for PodBudget {
+    fn admits(&self, bytes: usize, records: u32, is_store_full: bool) -> bool {
+        let Err(cause) = self.admit(bytes, is_store_full) else {
+            return true;
+        };
+        self.appends.note_refused();
+        self.throttled
+            .with_label_values(&[cause])
+            .inc_by(records.into());
+        false
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<(), AppendError> {
+        let counted = bytes + Admission::OVERHEAD_BYTES;
+        let before = self.appends.take(counted);
+        check_budget(before, counted, self.append_bytes_max).inspect_err(|_| self.release(bytes))
+    }
+
+    fn release(&self, bytes: usize) {
+        self.appends.release(bytes + Admission::OVERHEAD_BYTES);
+    }
+
+    fn note_finished(&self, bytes: usize, delay: Duration, now: Instant) {
+        (self.appends).note_finished(bytes + Admission::OVERHEAD_BYTES, delay, now.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Has room for two appends with `bytes` together.
+    fn pod(bytes: usize) -> PodBudget {
+        PodBudget::new(&ShardLimits {
+            total_inflight_bytes_max: bytes + 2 * Admission::OVERHEAD_BYTES,
+            ..ShardLimits::default()
+        })
+    }
+
+    #[test]
+    fn a_refused_or_released_append_holds_no_bytes() {
+        let total = pod(15);
+        total.reserve(10).expect("there is room");
+        assert!(matches!(
+            total.reserve(10),
+            Err(AppendError::Overloaded { .. })
+        ));
+        total.reserve(5).expect("there is room");
+        total.release(10);
+        assert!(total.reserve(10).is_ok());
+    }
+
+    #[test]
+    fn the_largest_append_fits_alone() {
+        assert!(pod(1).reserve(100_000).is_ok());
     }
 }

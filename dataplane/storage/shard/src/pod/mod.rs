@@ -6,3 +6,4 @@ pub(crate) mod disk_turns;
 pub(crate) mod elections;
 pub(crate) mod registry;
 pub(crate) mod shared;
+pub(crate) mod token_expiry;

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use anabranch_domain::{Bootstrap, InitialState, ReplicaId, ShardUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_raft::{
-    Damage, Directory, FollowerThrottle, Group, GroupSettings, Peers, RepairOutcome,
+    Damage, Directory, FollowerThrottle, Group, GroupSettings, Peers, RepairOutcome, Replicas,
 };
 use anabranch_store::entry::{Close, KeyRing};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{LogError, Store};
 use parking_lot::RwLock;
 
-use crate::handle::{HandleFactory, RunningGroups, SINGLE_REPLICA};
+use crate::handle::{HandleFactory, SINGLE_REPLICA};
 use crate::pod::shared::Shared;
 use crate::{ArchivedShards, Faults, PodBudget, RetentionRules, ShardHandle, ShardLimits, Tier};
 
@@ -39,7 +39,7 @@ struct Registration {
 /// All shards of this process, created at their first use. 10,000 shards take a few megabytes and no disk read.
 pub struct ShardRegistry {
     factory: HandleFactory,
-    settings: GroupSettings,
+    replicas: Replicas,
     shards: RwLock<HashMap<ShardUid, Arc<ShardHandle>>>,
     /// The shards in this disk's manifest.
     registrations: RwLock<HashMap<ShardUid, Registration>>,
@@ -85,12 +85,12 @@ impl ShardRegistry {
         clock: Arc<dyn Clock>,
         settings: GroupSettings,
     ) -> Self {
-        let shared = Shared::new(store, limits, keys, clock, &settings.damage);
+        let shared = Shared::new(store.clone(), limits, keys, clock, &settings.damage);
         let factory = HandleFactory::new(shared);
         Self {
             archives: ArchivedShards::new(factory.clone()),
+            replicas: Replicas::new(factory.parts(store, settings)),
             factory,
-            settings,
             shards: RwLock::default(),
             registrations: RwLock::default(),
             async_durability: RwLock::default(),
@@ -117,16 +117,16 @@ impl ShardRegistry {
             bootstrap: Bootstrap::default(),
         });
         let make = || {
-            let journal = self.factory.journal(uid, initial_state);
-            journal.set_async_durability(self.async_durability.read().contains(&uid));
-            self.factory
-                .handle(Group::new(journal, self.settings.clone(), bootstrap))
+            let group = self.replicas.group(uid, initial_state, bootstrap);
+            let is_async = self.async_durability.read().contains(&uid);
+            group.journal().set_async_durability(is_async);
+            self.factory.handle(group)
         };
 
         let mut shards = self.shards.write();
         if self.destroyed.read().contains(&uid) {
             let deleted = make();
-            deleted.mark_destroyed();
+            deleted.group().mark_destroyed();
             return deleted;
         }
         shards.entry(uid).or_insert_with(make).clone()
@@ -146,6 +146,13 @@ impl ShardRegistry {
         Some(self.shard(uid, initial_state))
     }
 
+    /// Returns the shard if it is in the disk's manifest, and may have other replicas.
+    pub(crate) fn replicated_shard(&self, uid: ShardUid) -> Option<Arc<ShardHandle>> {
+        let is_replicated =
+            self.registrations.read().get(&uid)?.bootstrap != Bootstrap::SingleVoter;
+        is_replicated.then(|| self.known(uid))?
+    }
+
     /// All shards that were used before.
     pub(crate) fn handles(&self) -> Vec<Arc<ShardHandle>> {
         self.shards.read().values().cloned().collect()
@@ -162,6 +169,7 @@ impl ShardRegistry {
             },
         );
         self.destroyed.write().remove(&uid);
+        self.replicas.unsettle(uid);
     }
 
     /// Like [`Self::register`], for a shard that an earlier process has created.
@@ -181,18 +189,9 @@ impl ShardRegistry {
 
     /// The shards in the disk's manifest.
     pub fn registered(&self) -> Vec<StoredShard> {
-        self.registered_with(|_| true)
-    }
-
-    /// The shards in the disk's manifest whose bootstrap `is_wanted`.
-    pub(crate) fn registered_with(
-        &self,
-        is_wanted: impl Fn(&Bootstrap) -> bool,
-    ) -> Vec<StoredShard> {
         self.registrations
             .read()
             .iter()
-            .filter(|(_, registration)| is_wanted(&registration.bootstrap))
             .map(|(uid, registration)| StoredShard {
                 uid: *uid,
                 initial_state: registration.initial_state,
@@ -252,14 +251,13 @@ impl ShardRegistry {
         let initial_state = shard.journal().initial_state();
         let bootstrap = Bootstrap::InitialMembers(shard.group().leadership().roles().voters);
 
-        shard.mark_destroyed();
+        shard.group().mark_destroyed();
         shard.group().end().await;
-        self.running_groups().remove(uid);
 
-        let journal = self.factory.journal(uid, initial_state);
-        let group = Group::new(journal, self.settings.clone(), bootstrap);
+        let group = self.replicas.group(uid, initial_state, bootstrap);
         let forced = group.force_leader(own, close).await;
         self.shards.write().remove(&uid);
+        self.replicas.unsettle(uid);
         forced
     }
 
@@ -310,17 +308,17 @@ impl ShardRegistry {
 
     /// Counts the damaged entries that were found on this disk.
     pub fn damage(&self) -> &Arc<Damage> {
-        &self.settings.damage
+        &self.replicas.settings().damage
     }
 
     /// The shards whose entries fit on this volume.
     pub fn room(&self) -> &anabranch_raft::VolumeRoom {
-        &self.settings.room
+        &self.replicas.settings().room
     }
 
     /// The rate limit for data that is sent to lagging followers.
     pub fn follower_throttle(&self) -> &Arc<FollowerThrottle> {
-        &self.settings.follower_throttle
+        &self.replicas.settings().follower_throttle
     }
 
     /// Whether writes neither complete nor fail. Only a shard pod detects this.
@@ -330,11 +328,7 @@ impl ShardRegistry {
 
     /// `None` on a single server.
     pub(crate) fn peers(&self) -> Option<&Peers> {
-        self.settings.peers.as_deref()
-    }
-
-    pub(crate) fn running_groups(&self) -> &Arc<RunningGroups> {
-        &self.factory.running_groups
+        self.replicas.settings().peers.as_deref()
     }
 
     pub(crate) fn shared(&self) -> &Shared {
@@ -343,13 +337,12 @@ impl ShardRegistry {
 }
 
 impl Directory for ShardRegistry {
+    fn replicas(&self) -> &Replicas {
+        &self.replicas
+    }
+
     fn group(&self, shard: ShardUid) -> Option<Arc<Group>> {
-        let shard = self.known(shard)?;
-        if !shard.group().is_running() {
-            // The group is about to start. Register it, so that it is stopped when idle.
-            self.running_groups().add(&shard);
-        }
-        Some(shard.group().clone())
+        Some(self.known(shard)?.group().clone())
     }
 }
 

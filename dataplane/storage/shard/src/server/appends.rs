@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_domain::ShardUid;
 use anabranch_net::rpc_stream::respond_to;
+use anabranch_raft::{IfThrottled, ShardAppend};
 use anabranch_shard_api::append_messages::{self, ReceivedAppend};
 use anabranch_shard_api::proto::append_response::Outcome;
 use anabranch_shard_api::proto::refused::Reason;
@@ -17,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use crate::local::shards::{IfThrottled, ServedShards, SlotAppend};
+use crate::local::shards::ServedShards;
 use crate::local::slots::Slot;
 use crate::server::refusals::{RequestError, encryption_key};
 use crate::volume::shard_manifest::ShardManifest;
@@ -53,6 +54,7 @@ impl AppendService {
             id,
             results,
             malformed,
+            knows_packed_records: true,
         }
     }
 
@@ -63,63 +65,39 @@ impl AppendService {
         key_id: &str,
         deadline: Instant,
     ) -> Vec<pb::AppendResponse> {
-        let key = encryption_key(&self.keys, key_id);
-        let slots = self.slots_of(received.iter().map(|it| it.shard));
-        let mut refusals = Vec::with_capacity(received.len());
-        let mut appends = Vec::with_capacity(received.len());
-        for (
-            ReceivedAppend {
-                shard,
-                mut append,
-                attempt,
-            },
-            slot,
-        ) in received.into_iter().zip(slots)
-        {
-            refusals.push(match (slot, &key) {
-                (None, _) => Some(RequestError::NoReplica(shard)),
-                (_, Err(unknown_key)) => Some(unknown_key.clone()),
-                (Some(slot), Ok(key)) => {
-                    append.encryption_key.clone_from(key);
-                    appends.push(SlotAppend {
-                        slot,
-                        append,
-                        attempt,
-                    });
-                    None
-                }
-            });
-        }
-        let mut results = self
-            .served
-            .append_all(appends, IfThrottled::AppendNothing, Some(deadline))
-            .await
-            .into_iter();
-        let responses = refusals.into_iter().map(|refusal| match refusal {
-            Some(error) => pb::AppendResponse {
-                throttled: Vec::new(),
-                outcome: Some(Outcome::Refused(refusal_of(error))),
-            },
-            None => response_of(results.next().expect("one result for each append")),
+        let key = match encryption_key(&self.keys, key_id) {
+            Ok(key) => key,
+            Err(unknown_key) => return vec![refusing(unknown_key); received.len()],
+        };
+        let uids: Vec<_> = received.iter().map(|it| it.shard).collect();
+        let appends = received.into_iter().map(|mut received| {
+            received.append.encryption_key.clone_from(&key);
+            ShardAppend {
+                shard: received.shard,
+                append: received.append,
+                attempt: received.attempt,
+            }
+        });
+        let slot_of = |uid| self.slot_of(uid);
+        let results = (self.served).append_all(
+            appends.collect(),
+            IfThrottled::AppendNothing,
+            Some(deadline),
+            slot_of,
+        );
+        let responses = results.await.into_iter().zip(uids).map(|(result, uid)| {
+            result.map_or_else(|| refusing(RequestError::NoReplica(uid)), response_of)
         });
         responses.collect()
     }
 
     /// `None` for a shard that is not in the manifest.
-    fn slots_of(&self, uids: impl Iterator<Item = ShardUid> + Clone) -> Vec<Option<Arc<Slot>>> {
-        let mut slots = self.served.slots.get_each(uids.clone());
-        let listed = self.manifest.has_each(uids.clone());
-        for ((slot, uid), is_listed) in slots.iter_mut().zip(uids).zip(listed) {
-            if !is_listed {
-                *slot = None;
-            } else if slot.is_none() {
-                let shard = messages::shard_from(self.manifest.get(uid).as_ref());
-                *slot = shard
-                    .ok()
-                    .map(|shard| self.served.slots.of(shard.borrowed()));
-            }
-        }
-        slots
+    fn slot_of(&self, uid: ShardUid) -> Option<Arc<Slot>> {
+        let known = self.served.slots.get(uid);
+        known.filter(|_| self.manifest.has(uid)).or_else(|| {
+            let shard = messages::shard_from(self.manifest.get(uid).as_ref()).ok()?;
+            Some(self.served.slots.of(shard.borrowed()))
+        })
     }
 
     /// Returns what earlier attempts of a call have stored. Fails if the request is malformed.
@@ -135,8 +113,8 @@ impl AppendService {
             .map(|uid| messages::uid_from(uid))
             .collect::<Result<_, _>>()?;
         let mut lookups = Vec::with_capacity(uids.len());
-        for (slot, uid) in self.slots_of(uids.iter().copied()).into_iter().zip(uids) {
-            let handle = slot.map(|slot| slot.handle(&self.served.registry));
+        for uid in uids {
+            let handle = (self.slot_of(uid)).map(|slot| self.served.handle(slot.shard.borrowed()));
             lookups.push(async move {
                 let handle = handle.ok_or_else(|| refusal_of(RequestError::NoReplica(uid)))?;
                 let late = |_| {
@@ -196,6 +174,13 @@ fn response_of(result: AppendResult) -> pb::AppendResponse {
     pb::AppendResponse {
         throttled: throttled.collect(),
         outcome,
+    }
+}
+
+fn refusing(error: RequestError) -> pb::AppendResponse {
+    pb::AppendResponse {
+        throttled: Vec::new(),
+        outcome: Some(Outcome::Refused(refusal_of(error))),
     }
 }
 

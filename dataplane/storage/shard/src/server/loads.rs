@@ -26,7 +26,10 @@ pub(super) fn loads(
     let loads = slots.into_iter().filter_map(|slot| {
         let uid = slot.shard.uid;
         let counts = slot.used_counters()?.counts();
-        let sketch = requested.contains(&uid).then(|| slot.sketch()).flatten();
+        let sketch = requested
+            .contains(&uid)
+            .then(|| served.sketch_of(uid))
+            .flatten();
         Some(messages::load_to(uid, counts, sketch.as_ref()))
     });
     let reports = if request.with_reports {

@@ -250,18 +250,6 @@ async fn a_retry_after_a_restart_is_known_in_a_shard_above_the_limits_of_aws() {
 }
 
 #[tokio::test]
-async fn an_append_that_arrives_during_the_idle_check_is_not_left_behind() {
-    let shard = open(&World::new().registry());
-    let mut append = std::pin::pin!(shard.append(records(&["meanwhile"])));
-    shard.look_at_actor(|_| {
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        assert!(append.as_mut().poll(&mut context).is_pending());
-    });
-    let appended = tokio::time::timeout(crate::tests::replicated_test::TIME_LIMIT, append).await;
-    appended.expect("it ends").expect("it appends");
-}
-
-#[tokio::test]
 async fn concurrent_attempts_are_appended_once() {
     let world = World::new();
     let shard = open(&world.registry());

@@ -1,6 +1,7 @@
 //! Tests of whole shards and pods.
 
 mod append_many_test;
+mod call_lookups_test;
 mod creation_test;
 mod divergence_test;
 mod failover_test;

@@ -36,7 +36,7 @@ fn one_life<T>(dir: &Path, life: impl AsyncFnOnce(Arc<ShardRegistry>, &World) ->
         ..World::new()
     };
     let runtime = Runtime::new().expect("a runtime");
-    let result = runtime.block_on(life(Arc::new(world.registry()), &world));
+    let result = runtime.block_on(async { life(Arc::new(world.registry()), &world).await });
     // Drops all tasks, and the store with the last of them.
     drop(runtime);
     result

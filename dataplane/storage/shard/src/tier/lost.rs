@@ -34,6 +34,11 @@ pub(super) fn is_closed(group: &Group) -> bool {
 }
 
 impl Tier {
+    /// Whether any shard has had lost entries since the process started.
+    pub(crate) fn had_loss(&self) -> bool {
+        self.had_loss.load(Ordering::Relaxed)
+    }
+
     /// Makes the shard refuse puts. Stronger evidence replaces weaker evidence.
     pub(super) fn note_loss(&self, shard: ShardUid, evidence: Evidence) {
         let losses = &mut self.state.lock().losses;
@@ -130,7 +135,7 @@ impl ShardHandle {
     /// Whether the shard is open, and the bucket is known to have entries that its log has lost.
     pub(crate) fn has_lost_entries(&self) -> bool {
         self.shared().tier.get().is_some_and(|tier| {
-            tier.had_loss.load(Ordering::Relaxed)
+            tier.had_loss()
                 && !is_closed(self.group())
                 && tier.state.lock().losses.contains_key(&self.uid())
         })

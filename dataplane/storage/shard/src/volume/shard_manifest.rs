@@ -106,12 +106,6 @@ impl ShardManifest {
         self.shards.read().contains_key(&shard)
     }
 
-    /// Like [`Self::has`], under one lock.
-    pub(crate) fn has_each(&self, uids: impl Iterator<Item = ShardUid>) -> Vec<bool> {
-        let shards = self.shards.read();
-        uids.map(|uid| shards.contains_key(&uid)).collect()
-    }
-
     pub fn all(&self) -> Vec<pb::Shard> {
         self.shards.read().values().cloned().collect()
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use anabranch_store::{Family, StoreError, failpoints};
 use rocksdb::WriteBatch;
 
-use super::{count_entries, encode_pointer, gaps_key, inline_bytes, put_summary};
+use super::{EncodedPointer, count_entries, encode_pointer, gaps_key, inline_bytes, put_summary};
 use crate::open::Database;
 use crate::segments::contents::{Contents, key, place};
 use crate::segments::frame::{Frame, StoredOperation};
@@ -31,7 +31,7 @@ struct CopiedRun {
     /// In its old segment.
     run: Run,
     /// The new value in the index for each entry.
-    pointers: Vec<Vec<u8>>,
+    pointers: Vec<EncodedPointer>,
 }
 
 impl Relocation {

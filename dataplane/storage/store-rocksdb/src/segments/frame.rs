@@ -393,13 +393,13 @@ mod tests {
         let mut builder = FrameBuilder::new();
         let put = |family, key: &[u8], value: &'static [u8]| Operation::Put {
             family,
-            key: key.to_vec(),
+            key: key[..].into(),
             value: Bytes::from_static(value),
         };
         builder.add(&put(Family::Log, b"one shard, 16 B, 1", b"12345"));
         builder.add(&Operation::Delete {
             family: Family::Raft,
-            key: b"vote".to_vec(),
+            key: b"vote"[..].into(),
         });
         builder.add(&Operation::DeleteRange {
             family: Family::Log,

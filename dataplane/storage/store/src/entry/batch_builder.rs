@@ -2,47 +2,32 @@
 //!
 //! ```text
 //! payload  = records_len u32 ‖ [key fingerprint 16 ‖ salt 16] ‖ records (records_len, with the tag 16 if encrypted) ‖ tokens
-//! record   = key_len u16 ‖ flags u8 ‖ data_len u32 ‖ [explicit hash key 16] ‖ partition key ‖ data
 //! token    = token 16 ‖ first record u32 ‖ marks
 //! ```
 //!
 //! Tokens follow the records because the last one may arrive with the last record. They are not encrypted, because
-//! replicas need them without having the key. A `key_len` of zero means that the record has no partition key. The
-//! module `call_marks` describes the marks.
+//! replicas need them without having the key. The module `packed_records` describes the records, and `call_marks`
+//! the marks.
 
 use std::sync::Arc;
 
 use anabranch_domain::shard_state::{AppendToken, CallId, TokenOfAppend};
 use anabranch_domain::{Record, ShardUid};
 use bytes::{BufMut, BytesMut};
+use smallvec::SmallVec;
 
 use super::encryption::{KeyFingerprint, SALT_LEN, TAG_LEN, associated_data, random_salt};
-use super::{EntryBuilder, EntryKind, EntryPosition, HEADER_LEN, RecordKey, call_marks};
+use super::{
+    BatchFull, EntryBuilder, EntryKind, EntryPosition, HEADER_LEN, PackedRecords, RecordKey,
+    call_marks, pack, stored_len,
+};
 
 pub(super) const RECORDS_LEN: usize = 4;
 pub(super) const ENCRYPTION_LEN: usize = KeyFingerprint::LEN + SALT_LEN;
-pub(super) const RECORD_HEADER_LEN: usize = 7;
-pub(super) const EXPLICIT_HASH_KEY: u8 = 1;
 pub(super) const TOKEN_LEN: usize = 20;
 
 /// Upper limit of a payload. It bounds the buffer that a corrupt length field could request.
 pub const PAYLOAD_BYTES_MAX: usize = 256 * 1024 * 1024;
-
-/// Size of a record in a batch, in bytes.
-pub fn stored_len(record: &Record) -> usize {
-    let explicit = if record.explicit_hash_key.is_some() {
-        16
-    } else {
-        0
-    };
-    let key = record.partition_key.as_ref().map_or(0, |key| key.len());
-    RECORD_HEADER_LEN + explicit + key + record.data.len()
-}
-
-/// The record does not fit. Nothing was added. Finish the batch and start another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the record does not fit into this batch")]
-pub struct BatchFull;
 
 /// Builds the log entry of a batch of records.
 #[derive(Debug)]
@@ -50,64 +35,64 @@ pub struct BatchBuilder {
     buffer: BytesMut,
     record_count: u32,
     /// The tokens of the appends, each followed by its call marks.
-    tokens: Vec<TokenOfAppend>,
+    tokens: SmallVec<[TokenOfAppend; 2]>,
     encryption: Option<Arc<RecordKey>>,
 }
 
 impl BatchBuilder {
-    /// What the token and the call of an append usually take. Callers add it to the capacity: a reallocation would copy all
-    /// records, and spare room would stay in the tail cache without being counted.
-    pub const APPEND_BYTES: usize = 2 * TOKEN_LEN;
+    /// The size of an entry with `appends` whose records take `records_bytes` ([`stored_len`]), if each has a token and one mark. A
+    /// smaller buffer would be copied, and spare room would stay in the tail cache without being counted.
+    pub const fn capacity(records_bytes: usize, appends: usize, is_encrypted: bool) -> usize {
+        let encryption = if is_encrypted {
+            ENCRYPTION_LEN + TAG_LEN
+        } else {
+            0
+        };
+        HEADER_LEN + RECORDS_LEN + encryption + records_bytes + appends * 2 * TOKEN_LEN
+    }
 
     /// Starts a batch of unencrypted records, with capacity for `records_bytes` ([`stored_len`]).
     pub fn plain(records_bytes: usize) -> Self {
-        Self::new(records_bytes, None)
+        let capacity = Self::capacity(records_bytes, 0, false);
+        Self::new(BytesMut::with_capacity(capacity), None)
     }
 
     /// Starts a batch of records that are encrypted with `key`.
     pub fn encrypted(records_bytes: usize, key: Arc<RecordKey>) -> Self {
-        Self::new(records_bytes, Some(key))
+        let capacity = Self::capacity(records_bytes, 0, true);
+        Self::new(BytesMut::with_capacity(capacity), Some(key))
     }
 
-    fn new(records_bytes: usize, encryption: Option<Arc<RecordKey>>) -> Self {
-        let front = HEADER_LEN
-            + RECORDS_LEN
-            + if encryption.is_some() {
-                ENCRYPTION_LEN
-            } else {
-                0
-            };
-        let mut buffer = BytesMut::with_capacity(front + records_bytes + TAG_LEN);
-        buffer.resize(front, 0);
+    /// Starts a batch in an empty `buffer`.
+    pub fn new(mut buffer: BytesMut, encryption: Option<Arc<RecordKey>>) -> Self {
+        let encryption_len = encryption.as_ref().map_or(0, |_| ENCRYPTION_LEN);
+        buffer.resize(HEADER_LEN + RECORDS_LEN + encryption_len, 0);
         Self {
             buffer,
             record_count: 0,
-            tokens: Vec::new(),
+            tokens: SmallVec::new(),
             encryption,
         }
     }
 
     pub fn push(&mut self, record: &Record) -> Result<(), BatchFull> {
-        let key = record.partition_key.as_deref().unwrap_or_default();
-        let key_len = u16::try_from(key.len()).map_err(|_| BatchFull)?;
-        let data_len = u32::try_from(record.data.len()).map_err(|_| BatchFull)?;
-        if self.payload_len() + stored_len(record) > PAYLOAD_BYTES_MAX {
+        self.check_room(stored_len(record))?;
+        pack(record.into(), &mut self.buffer)?;
+        self.record_count += 1;
+        Ok(())
+    }
+
+    pub fn push_packed(&mut self, records: &PackedRecords) -> Result<(), BatchFull> {
+        self.check_room(records.bytes().len())?;
+        self.buffer.extend_from_slice(records.bytes());
+        self.record_count += records.count();
+        Ok(())
+    }
+
+    fn check_room(&self, bytes: usize) -> Result<(), BatchFull> {
+        if self.payload_len() + bytes > PAYLOAD_BYTES_MAX {
             return Err(BatchFull);
         }
-        let flags = if record.explicit_hash_key.is_some() {
-            EXPLICIT_HASH_KEY
-        } else {
-            0
-        };
-        self.buffer.put_u16(key_len);
-        self.buffer.put_u8(flags);
-        self.buffer.put_u32(data_len);
-        if let Some(explicit) = record.explicit_hash_key {
-            self.buffer.put_u128(explicit.value());
-        }
-        self.buffer.put_slice(key.as_bytes());
-        self.buffer.put_slice(&record.data);
-        self.record_count += 1;
         Ok(())
     }
 

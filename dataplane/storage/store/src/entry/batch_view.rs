@@ -1,13 +1,12 @@
 //! Reads the records of a stored entry without copying them. Every length is checked against the available bytes.
 
-use anabranch_domain::HashKey;
+use anabranch_domain::RecordView;
 use anabranch_domain::shard_state::{AppendToken, RunOfEntry, TokenOfAppend};
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::batch_builder::{
-    ENCRYPTION_LEN, EXPLICIT_HASH_KEY, RECORD_HEADER_LEN, RECORDS_LEN, TOKEN_LEN,
-};
+use super::batch_builder::{ENCRYPTION_LEN, RECORDS_LEN, TOKEN_LEN};
 use super::encryption::{KeyFingerprint, TAG_LEN, associated_data};
+use super::packed_records::unpack;
 use super::{Entry, EntryError, EntryFault, EntryKind, KeyRing, call_marks};
 use crate::keys::LogKey;
 
@@ -20,26 +19,18 @@ pub struct BatchView {
     is_encrypted: bool,
 }
 
-/// A record, borrowed from its batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RecordView<'a> {
-    pub partition_key: Option<&'a str>,
-    pub explicit_hash_key: Option<HashKey>,
-    pub data: &'a [u8],
-}
-
 /// The parts of an append entry's payload.
-struct Parts {
-    encryption: Bytes,
-    records: Bytes,
-    tokens: Bytes,
+struct Parts<'a> {
+    encryption: &'a [u8],
+    records: &'a [u8],
+    tokens: &'a [u8],
 }
 
-fn parts(entry: &Entry) -> Result<Parts, EntryFault> {
+fn parts(entry: &Entry) -> Result<Parts<'_>, EntryFault> {
     if entry.envelope().kind != EntryKind::Append {
         return Err(EntryFault::WrongKind("records"));
     }
-    let mut rest = entry.payload().clone();
+    let mut rest = &entry.payload()[..];
     let found = rest.len();
     let encryption_len = if entry.envelope().encrypted {
         ENCRYPTION_LEN
@@ -53,23 +44,29 @@ fn parts(entry: &Entry) -> Result<Parts, EntryFault> {
         });
     }
     let records_len = rest.get_u32() as usize;
-    let encryption = rest.split_to(encryption_len);
+    let (encryption, rest) = rest.split_at(encryption_len);
     if rest.len() < records_len || !(rest.len() - records_len).is_multiple_of(TOKEN_LEN) {
         return Err(EntryFault::Length {
             found,
             expected: RECORDS_LEN + encryption_len + records_len,
         });
     }
-    let records = rest.split_to(records_len);
+    let (records, tokens) = rest.split_at(records_len);
     Ok(Parts {
         encryption,
         records,
-        tokens: rest,
+        tokens,
     })
 }
 
 /// Returns the append tokens of `entry`. Needs no encryption key.
 pub fn tokens(entry: &Entry) -> Result<Tokens, EntryError> {
+    let rest = entry.payload().slice_ref(borrowed_tokens(entry)?.rest);
+    Ok(Tokens { rest })
+}
+
+/// Like [`tokens`], for a caller that keeps the entry.
+pub fn borrowed_tokens(entry: &Entry) -> Result<Tokens<&[u8]>, EntryError> {
     let parts = parts(entry).map_err(|fault| EntryError::new(entry.key(), fault))?;
     Ok(Tokens { rest: parts.tokens })
 }
@@ -86,11 +83,11 @@ pub fn key_fingerprint(entry: &Entry) -> Result<Option<KeyFingerprint>, EntryErr
 
 /// The tokens of one batch, in the order of the appends.
 #[derive(Clone, Debug)]
-pub struct Tokens {
-    rest: Bytes,
+pub struct Tokens<B = Bytes> {
+    rest: B,
 }
 
-impl Iterator for Tokens {
+impl<B: Buf> Iterator for Tokens<B> {
     type Item = TokenOfAppend;
 
     fn next(&mut self) -> Option<TokenOfAppend> {
@@ -105,7 +102,9 @@ impl Tokens {
         let rest = Bytes::copy_from_slice(&self.rest);
         Self { rest }
     }
+}
 
+impl<B: Buf> Tokens<B> {
     /// The API calls that the records belong to.
     pub fn runs(mut self) -> impl Iterator<Item = RunOfEntry> {
         call_marks::decode(std::iter::from_fn(move || self.next_token_or_mark()))
@@ -113,7 +112,7 @@ impl Tokens {
 
     fn next_token_or_mark(&mut self) -> Option<TokenOfAppend> {
         // `parts` has checked that the length is a multiple of `TOKEN_LEN`.
-        if self.rest.len() < TOKEN_LEN {
+        if self.rest.remaining() < TOKEN_LEN {
             return None;
         }
         Some(TokenOfAppend {
@@ -130,9 +129,9 @@ impl BatchView {
         let fail = |fault| EntryError::new(entry.key(), fault);
         let parts = parts(entry).map_err(fail)?;
         let records = if entry.envelope().encrypted {
-            decrypt(entry, &parts.encryption, &parts.records, keys).map_err(fail)?
+            decrypt(entry, parts.encryption, parts.records, keys).map_err(fail)?
         } else {
-            parts.records
+            entry.payload().slice_ref(parts.records)
         };
         Ok(Self {
             key: entry.key(),
@@ -208,36 +207,6 @@ pub struct Records<'a> {
     count: u32,
 }
 
-impl<'a> Records<'a> {
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.rest.split_at_checked(len)?;
-        self.rest = rest;
-        Some(taken)
-    }
-
-    fn parse(&mut self) -> Option<RecordView<'a>> {
-        let mut header = self.take(RECORD_HEADER_LEN)?;
-        let key_len = header.get_u16();
-        let flags = header.get_u8();
-        let data_len = header.get_u32();
-        if flags & !EXPLICIT_HASH_KEY != 0 {
-            return None;
-        }
-        let explicit_hash_key = match flags & EXPLICIT_HASH_KEY {
-            0 => None,
-            _ => Some(HashKey::new(self.take(16)?.get_u128())),
-        };
-        let partition_key = str::from_utf8(self.take(key_len.into())?).ok()?;
-        let data = self.take(data_len as usize)?;
-        let partition_key = (!partition_key.is_empty()).then_some(partition_key);
-        Some(RecordView {
-            partition_key,
-            explicit_hash_key,
-            data,
-        })
-    }
-}
-
 impl<'a> Iterator for Records<'a> {
     type Item = Result<RecordView<'a>, EntryError>;
 
@@ -246,7 +215,7 @@ impl<'a> Iterator for Records<'a> {
             // Bytes after the last record are an error too.
             return (!std::mem::take(&mut self.rest).is_empty()).then(|| self.malformed());
         }
-        match self.parse() {
+        match unpack(&mut self.rest) {
             Some(record) => {
                 self.next += 1;
                 Some(Ok(record))

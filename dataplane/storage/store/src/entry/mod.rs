@@ -23,11 +23,14 @@ mod encryption;
 mod entry_builder;
 mod envelope;
 mod error;
+mod packed_records;
 
-pub use batch_builder::{BatchBuilder, BatchFull, PAYLOAD_BYTES_MAX, stored_len};
-pub use batch_view::{BatchView, RecordView, Records, Tokens, key_fingerprint, tokens};
+pub use anabranch_domain::RecordView;
+pub use batch_builder::{BatchBuilder, PAYLOAD_BYTES_MAX};
+pub use batch_view::{BatchView, Records, Tokens, borrowed_tokens, key_fingerprint, tokens};
 pub use control::{Activate, Close};
 pub use encryption::{KeyFingerprint, KeyRing, RecordKey, UnsealError};
 pub use entry_builder::{EntryBuilder, EntryPosition};
 pub use envelope::{Entry, EntryKind, Envelope, HEADER_LEN, Position};
 pub use error::{EntryError, EntryFault};
+pub use packed_records::{BatchFull, PackedRecords, pack, stored_len};

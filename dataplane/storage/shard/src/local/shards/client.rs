@@ -10,6 +10,7 @@ use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::{LogStart, ReplicaSize, SizeReports, shards_to_measure};
 use anabranch_domain::size_limit::Spans;
 use anabranch_domain::{HighWatermark, InitialState, LoadPeriod, Resolution, ShardUid, Timestamp};
+use anabranch_raft::{IfThrottled, ShardAppend};
 use anabranch_shard_api::{
     AppendError, AppendResult, CallAttempt, Freshness, Put, PutPart, ReadBatch, ReadError,
     ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient,
@@ -18,21 +19,30 @@ use anabranch_shard_api::{
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::{IfThrottled, ServedShards, SlotAppend, synced_high_watermark};
+use super::{ServedShards, synced_high_watermark};
 use crate::health::problems::problems_of;
 use crate::local::sizes::{sizes_of, spans_of};
 
 #[tonic::async_trait]
 impl ShardClient for ServedShards {
     async fn append_many(&self, put: Put<'_>, parts: &[PutPart]) -> Vec<AppendResult> {
-        let slots = self.slots.get_each(parts.iter().map(|it| it.shard.uid));
-        let appends = parts.iter().zip(slots).map(|(part, slot)| SlotAppend {
-            slot: slot.unwrap_or_else(|| self.slots.of(ShardRef::of(put.stream, &part.shard))),
-            append: put.append_of(part),
+        let appends = parts.iter().zip(put.appends_of(parts));
+        let appends = appends.map(|(part, append)| ShardAppend {
+            shard: part.shard.uid,
+            append,
             attempt: part.attempt,
         });
-        self.append_all(appends.collect(), IfThrottled::AppendOthers, None)
-            .await
+        let slot_of = |uid| {
+            self.slots.get(uid).or_else(|| {
+                let part = parts.iter().find(|part| part.shard.uid == uid)?;
+                Some(self.slots.of(ShardRef::of(put.stream, &part.shard)))
+            })
+        };
+        let results = self.append_all(appends.collect(), IfThrottled::AppendOthers, None, slot_of);
+        let results = results.await.into_iter();
+        results
+            .map(|it| it.expect("each part has a slot"))
+            .collect()
     }
 
     async fn find_call(
@@ -198,7 +208,7 @@ impl ShardClient for ServedShards {
     }
 
     async fn load_sketch(&self, shard: &Shard, _: Timestamp) -> Option<LoadSketch> {
-        self.slots.get(shard.uid)?.sketch()
+        self.sketch_of(shard.uid)
     }
 
     fn limits(&self, shard: &Shard) -> Option<ShardLimits> {

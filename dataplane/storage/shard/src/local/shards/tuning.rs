@@ -14,12 +14,11 @@ use crate::Tiering;
 
 impl ShardTuning for ServedShards {
     fn report(&self, shard: ShardUid) -> Option<LoadReport> {
-        let report = self.slots.get(shard)?.report(self.clock.now());
-        report.filter(|_| !self.is_closed(shard))
+        self.report_of(shard)
     }
 
     fn sketch(&self, shard: ShardUid) -> Option<LoadSketch> {
-        self.slots.get(shard)?.sketch()
+        self.sketch_of(shard)
     }
 
     fn default_limits(&self) -> ShardLimits {
@@ -27,9 +26,12 @@ impl ShardTuning for ServedShards {
     }
 
     fn set_limits(&self, limits: HashMap<ShardUid, ShardLimits>) {
+        let now = self.clock.now();
         let changed = self.throttles.replace(limits).into_iter();
         for slot in self.slots.get_each(changed).into_iter().flatten() {
-            slot.reset_limiters();
+            slot.reset_read_limiter();
+            let uid = slot.shard.uid;
+            self.with_intake(uid, |it| it.set_limits(self.throttles.limits_of(uid), now));
         }
     }
 

@@ -76,6 +76,7 @@ def install(cache: Path) -> str:
 
 
 def settings(number: int, port: int, controllers: list[int], data: Path) -> str:
+    """The kernel sizes the socket buffers. With Kafka's fixed sizes, calls stall for 200 ms and leave cores idle."""
     voters = ",".join(f"{voter}@127.0.0.1:{controller}" for voter, controller in enumerate(controllers))
     return f"""
 process.roles=broker,controller
@@ -89,6 +90,9 @@ min.insync.replicas={len(controllers) // 2 + 1}
 auto.create.topics.enable=false
 offsets.topic.num.partitions=1
 log.segment.delete.delay.ms=0
+socket.send.buffer.bytes=-1
+socket.receive.buffer.bytes=-1
+replica.socket.receive.buffer.bytes=-1
 """
 
 

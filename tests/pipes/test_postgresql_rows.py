@@ -251,7 +251,7 @@ def test_a_user_needs_no_create_and_lost_transactions_are_repeated(kinesis, make
     deliver(2)
 
 
-def test_the_status_names_a_field_of_a_composite_type_that_stops_arriving(server, kinesis, make_stream, start_pipe, postgres, name):
+def test_the_status_names_a_composite_field_that_stops_arriving(server, kinesis, make_stream, start_pipe, postgres, name):
     postgres.query(f"CREATE TYPE {name}_place AS (city text, country text); CREATE TABLE {name} (place {name}_place)")
     stream = make_stream()
     put(kinesis, stream, {"place": {"city": "Lyon", "country": "FR"}}, *[{"place": {"city": "Lyon"}}] * 20)

@@ -54,7 +54,7 @@ impl EmptyColumns {
     fn count_nested(&mut self, kind: &DataType, value: &Value<'_>) {
         match (kind, value) {
             (DataType::Struct(columns), Value::Struct(_, values)) => {
-                self.count(columns.list(), values)
+                self.count(columns.list(), values);
             }
             (DataType::List(element), Value::List(values)) => {
                 for value in values {

@@ -126,6 +126,11 @@ compare: binaries ## Compare the CPU time for a record with that of COMMIT, in t
 	@tools/setup/packages.sh cluster
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.paired $(COMMIT) $(ARGS)
 
+.PHONY: counts
+counts: ## Count the instructions and allocations for a log entry on three replicas (ARGS="--shards 80 --record-bytes 100")
+	@tools/setup/packages.sh counts
+	@tests/counts/run $(ARGS)
+
 .PHONY: profile
 profile: ## Record where the gateway and the shard pods of a kept cluster spend their CPU time (root)
 	@tools/setup/packages.sh perf

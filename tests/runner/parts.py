@@ -45,6 +45,10 @@ RELEASE_BINARY = 'ANABRANCH_BIN="$CARGO_TARGET_DIR/release/anabranch"'
 DETERMINISM = "a_seed_always_gives_the_same_trace"
 #: It compiles RocksDB and all crates from nothing, so it is a part of its own.
 CARGO_INSTALL = "install/test_cargo.py::test_cargo_install_from_git"
+#: For a log entry, on each replica. Lower the limit when the count falls.
+COUNT_ALLOCATIONS = (
+    'tools/setup/build.sh dev anabranch-counts && "$CARGO_TARGET_DIR/debug/anabranch-counts" --allocations-max 2.15'
+)
 #: It needs a cluster of another size, so it is a part of its own.
 SIX_NODES = "e2e/test_six_nodes.py"
 IN_RELEASE = {Stage.RELEASE: Share(None)}
@@ -123,6 +127,7 @@ PARTS = (
         "doctests", 20, "tools/setup/cargo.sh test --locked --doc -p anabranch-client", *RUST, needs=("build-tests",)
     ),
     compiling_check("shared-build", 10, "tests/boundaries/shared_build.py", *WORKSPACE, needs=("build", "build-tests")),
+    compiling_check("allocations", 10, COUNT_ALLOCATIONS, *RUST, "tests/counts", needs=("build",)),
     compiling_check("generated", 15, "tests/boundaries/generated.sh", *GENERATED, needs=("rocksdb", "python")),
     Part(
         "install",

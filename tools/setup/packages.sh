@@ -15,7 +15,7 @@
 # Exits with 77 if it has no permission to install them. The runner of the tests then skips the part.
 set -euo pipefail
 
-case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|perf|dist}" in
+case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|perf|counts|dist}" in
   # clang and libclang: bindgen reads RocksDB's headers.
   build) packages=(build-essential clang libclang-dev pkg-config) ;;
   # The aws CLI is installed with pip where it is missing.
@@ -38,6 +38,7 @@ case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|pe
     command -v kubectl >/dev/null || packages+=(kubernetes-client)
     ;;
   perf) packages=(linux-perf) ;;
+  counts) packages=(valgrind) ;;
   dist) packages=(gcc-aarch64-linux-gnu g++-aarch64-linux-gnu qemu-user-static) ;;
   *) echo "packages.sh: no purpose is called $1" >&2; exit 2 ;;
 esac

@@ -138,8 +138,8 @@ impl Site {
             shutdown,
         };
         let routes = raft.add_to(shards.add_to(Routes::default()));
-        let server = tonic::transport::Server::builder().add_routes(routes);
-        tokio::spawn(server.serve_with_incoming(connections));
+        let serving = tonic::transport::Server::builder().add_routes(routes);
+        tokio::spawn(serving.serve_with_incoming(connections));
         Ok(())
     }
 }

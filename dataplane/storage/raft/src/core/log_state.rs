@@ -460,10 +460,10 @@ mod tests {
             state.applied = Some(position);
         }
         state.note_stored_through(0);
-        state.evict_through(2);
+        state.evict_through(1);
         assert_eq!(state.tail_start(), 1, "only the first entry is on disk");
         state.note_stored_through(2);
-        state.evict_through(1);
+        state.drop_evicted();
         assert_eq!(state.tail_start(), 2);
         state.truncate(None);
         assert_eq!(state.stored_end, 0);

@@ -116,7 +116,9 @@ fn the_next_worker_has_the_witnesses_and_the_loss_unless_the_mirror_was_moved() 
     let stored = || Witnesses::deserialize(&entry).ok();
     let mut witnesses = Witnesses::default();
     witnesses.resume(1, stored());
-    assert_eq!(json!(witnesses), entry);
+    let mut rewritten = entry.clone();
+    rewritten["isSettled"] = json!(false);
+    assert_eq!(json!(witnesses), rewritten);
 
     witnesses.acknowledged(copy(8, 10, 2));
     witnesses.resume(1, stored());

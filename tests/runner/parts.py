@@ -288,7 +288,8 @@ PARTS = (
     ),
     Part(
         "releases",
-        "tools/setup/pytest.sh 3 releases",
+        # Each data directory has a ballast of 128 MiB. Together they would fill more than 20 GB.
+        "tools/setup/pytest.sh 3 releases -o tmp_path_retention_policy=failed",
         Lane.WAITING,
         (*SERVER, "operator", "charts", "tests/bench", "tests/pipes", "tests/api/python", "tests/releases", "tools/reference"),
         BUILT,

@@ -77,6 +77,35 @@
 - {kind: DataStream, spec: {localRetention: 1h30m}}
 - {kind: DataStream, spec: {localRetention: 100000s}}
 - {kind: DataStream, spec: {maxSize: 50Gi}}
+- {kind: DataStream, spec: {format: {type: Protobuf, schemas: orders, message: shop.Order}}}
+- {kind: DataStream, spec: {format: {type: Avro, framing: Container}}}
+- {kind: DataStream, spec: {format: {type: Json, framing: Glue}}}
+- {kind: DataStream, spec: {format: {type: Avro, framing: Glue, registry: {region: eu-west-1}}}}
+- {kind: DataStream, spec: {format: {type: Avro, framing: Confluent, registry: {url: "https://registry", credentials: registry}}}}
+- kind: DataStream
+  spec: {format: {type: Json}}
+  refused: "Json needs the framing Glue or Confluent, and only Avro has SingleObject and Container: plain JSON needs no format"
+- kind: DataStream
+  spec: {format: {type: Protobuf, framing: SingleObject, schemas: orders}}
+  refused: "Json needs the framing Glue or Confluent, and only Avro has SingleObject and Container: plain JSON needs no format"
+- kind: DataStream
+  spec: {format: {type: Avro}}
+  refused: "the format needs schemas: set schemas to the name of a ConfigMap, or set registry"
+- kind: DataStream
+  spec: {format: {type: Avro, schemas: orders, message: shop.Order}}
+  refused: "message requires the type Protobuf: for Avro, set file"
+- kind: DataStream
+  spec: {format: {type: Avro, registry: {url: "https://registry"}}}
+  refused: "registry needs the framing Confluent and a url, or the framing Glue and a region; a url for Glue also needs credentials"
+- kind: DataStream
+  spec: {format: {type: Avro, framing: Glue, registry: {region: eu-west-1, url: "https://other"}}}
+  refused: "registry needs the framing Confluent and a url, or the framing Glue and a region; a url for Glue also needs credentials"
+- kind: DataStream
+  spec: {format: {type: Avro, framing: Confluent, registry: {url: "https://me:secret@registry"}}}
+  refused: "url must begin with http:// or https://, and have no password: put that into the Secret of credentials"
+- kind: DataStream
+  spec: {format: {type: Avro, framing: Glue, registry: {region: a.b/c}}}
+  refused: "region must be an AWS region, such as eu-west-1"
 - {kind: DataStream, spec: {maxSize: 2TB, whenFull: DropOldest}}
 - {kind: DataStream, spec: {maxSize: 1048576, whenFull: Reject}}
 - {kind: DataStream, spec: {maxSize: 50}, refused: "maxSize must be a whole number with a unit, and at least 1Mi: for example 50Gi"}
@@ -425,6 +454,10 @@
   spec: {stream: orders, onFailure: {stream: failed, payload: false}, to: {s3: {bucket: files}}}
   refused: "onFailure.payload requires onFailure.s3: remove it"
 - {kind: Pipe, spec: {stream: orders, decode: CloudWatchLogs, to: {s3: {bucket: files, partitionByTime: {field: at, period: Day}}}}}
+- {kind: Pipe, spec: {stream: orders, decode: DynamoDB, to: {opensearch: {url: "http://search", index: t}}}}
+- kind: Pipe
+  spec: {stream: orders, decode: DynamoDB, to: {opensearch: {url: "http://search", index: t, upsert: {key: [id]}}}}
+  refused: "decode DynamoDB cannot upsert into opensearch, where an older change could replace a newer one: use postgresql, or remove upsert"
 - {kind: Pipe, spec: {stream: orders, decode: Debezium, to: {postgresql: {url: "postgresql://db/app", table: t, upsert: {key: [id]}}}}}
 - {kind: Pipe, spec: {stream: orders, decode: Debezium, to: {opensearch: {url: "http://search", index: t, upsert: {key: [id]}}}}}
 - kind: Pipe

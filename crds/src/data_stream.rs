@@ -4,6 +4,7 @@
 //! reads that type and not the raw spec.
 
 mod autoscaling;
+mod format;
 mod schedule_window;
 mod shard_limits;
 mod status;
@@ -14,6 +15,7 @@ pub use autoscaling::{
     Autoscaling, AutoscalingBehavior, AutoscalingStrategy, HotKeyPolicy, ScalingPolicy,
     ScalingPolicyKind, ScalingRules, SelectPolicy,
 };
+pub use format::{FormatType, Framing, RecordFormat, SchemaRegistry};
 use kube::{CustomResource, KubeSchema};
 pub use schedule_window::{ScheduleWindow, Weekday};
 use schemars::JsonSchema;
@@ -202,6 +204,11 @@ pub struct DataStreamSpec {
     #[x_kube(validation = crate::spelling::size_rule("count >= 1048576 && count <= 10485760 && count % 1024 == 0")
         .message(refusal::MAX_RECORD_SIZE))]
     pub max_record_size: String,
+
+    /// What the records are, if they are not plain JSON. Searches, pipes and the command line decode them with it. The Kinesis API
+    /// still takes and returns any bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<RecordFormat>,
 
     /// Throughput limits of each shard. The defaults are the limits of AWS.
     #[serde(default)]

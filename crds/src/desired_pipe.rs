@@ -589,6 +589,10 @@ fn check_decoding(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
     let can_apply = spec.decode != Some(Decoding::Debezium) || target.upserts();
     check(can_apply, "spec.decode", refusal::DEBEZIUM_NEEDS_UPSERT)?;
 
+    let lacks_order = target.upserts() && matches!(target, Target::OpenSearch(_));
+    let can_order = spec.decode != Some(Decoding::DynamoDb) || !lacks_order;
+    check(can_order, "spec.decode", refusal::DYNAMODB_TARGET)?;
+
     let Some(path) = &spec.list else {
         return Ok(());
     };

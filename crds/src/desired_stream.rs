@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::data_stream::{
     Autoscaling, AutoscalingBehavior, CapacityMode, DataStream, DataStreamSpec, DeletionPolicy,
-    Durability, Encryption, RecordDistribution, ScalingPolicy, ShardLevelMetric, ShardLimits,
-    SizeLimit, WhenFull,
+    Durability, Encryption, RecordDistribution, RecordFormat, ScalingPolicy, ShardLevelMetric,
+    ShardLimits, SizeLimit, WhenFull,
 };
 use crate::schedule::{InvalidWindow, Schedule};
 pub use crate::validation::InvalidSpec;
@@ -34,6 +34,8 @@ pub struct DesiredStream {
     pub local_retention: Option<Duration>,
     /// Maximum size of a record, 1024 to 10240.
     pub max_record_size_kib: u32,
+    /// `None`: the records are read as JSON.
+    pub format: Option<RecordFormat>,
     /// Write throughput in MiB/s that the stream always has capacity for. Only with mode `OnDemand`.
     pub warm_throughput_mibps: Option<u32>,
     /// How records are assigned to shards.
@@ -83,6 +85,7 @@ impl DesiredStream {
             when_full,
             local_retention,
             max_record_size,
+            format,
             shard_limits,
             warm_throughput_mibps,
             record_distribution,
@@ -117,6 +120,7 @@ impl DesiredStream {
         check_pool(pool.as_deref())?;
         check_is_on_demand_where_needed(object)?;
         check_tags(&tags)?;
+        format.iter().try_for_each(RecordFormat::check)?;
         Ok(Self {
             stream_name: stream_name(object)?,
             mode,
@@ -126,6 +130,7 @@ impl DesiredStream {
             size_limit,
             local_retention: local_retention.map(|it| local_duration(&it)).transpose()?,
             max_record_size_kib: max_record_size_kib(&max_record_size)?,
+            format,
             warm_throughput_mibps,
             record_distribution,
             shard_level_metrics,

@@ -19,13 +19,14 @@ use std::{fs, io, mem};
 use anabranch_user_files::{
     Document, Yaml, YamlError, first_ambiguous_line, in_plain_words, read_text,
 };
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{CustomResourceExt, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use self::object::ObjectParser;
+use crate::data_stream::RecordFormat;
 use crate::schedule::InvalidWindow;
 use crate::spelling::ambiguous_sizes;
 use crate::unknown_field::{self, UnknownField};
@@ -47,7 +48,7 @@ pub struct Manifests {
     pub pipes: Vec<DesiredPipe>,
     /// The same pipes as they were written.
     pub pipe_objects: Vec<Pipe>,
-    /// The entries of each Secret, by its name.
+    /// The entries of each Secret, by its name, and of each `ConfigMap` that a stream names, by [`RecordFormat::config_map_key`].
     pub secrets: Secrets,
     /// The documents of all kinds as JSON, in their order. The items of a list count as documents. A document that JSON
     /// would change has only its location, and the reason is among the warnings.
@@ -286,6 +287,8 @@ struct Reader {
     schemas: Schemas,
     mode: Mode,
     deferred: Vec<DeferredItem>,
+    /// The files of each valid `ConfigMap`, by its name. They count only if a stream names it.
+    config_maps: BTreeMap<String, (DocumentLocation, BTreeMap<String, String>)>,
 }
 
 impl Reader {
@@ -293,6 +296,16 @@ impl Reader {
         for queue in &mut self.manifests.queues {
             if let Some(name) = self.stream_names.get(&queue.stream) {
                 queue.stream.clone_from(name);
+            }
+        }
+        let manifests = &mut self.manifests;
+        let formats = manifests.streams.iter().filter_map(|it| it.format.as_ref());
+        for name in formats.filter_map(|format| format.schemas.as_ref()) {
+            if let Some((location, files)) = self.config_maps.remove(name) {
+                manifests.skipped.retain(|it| it.location != location);
+                manifests
+                    .secrets
+                    .insert(RecordFormat::config_map_key(name), files);
             }
         }
         self.manifests
@@ -490,6 +503,13 @@ impl Reader {
             self.add_secret(secret, location)?;
             Ok(parsed)
         } else {
+            if kind == "ConfigMap"
+                && let Ok(object) = document.parse::<ConfigMap>()
+            {
+                let name = object.metadata.name.clone().unwrap_or_default();
+                let files = config_map_files(object);
+                self.config_maps.insert(name, (location.clone(), files));
+            }
             self.manifests
                 .skipped
                 .push(SkippedDocument { location, kind });
@@ -541,6 +561,14 @@ impl Reader {
         self.manifests.secrets.insert(name, entries);
         Ok(())
     }
+}
+
+/// The text of each file in a `ConfigMap`. A binary file is in Base64.
+pub fn config_map_files(object: ConfigMap) -> BTreeMap<String, String> {
+    let binary = object.binary_data.into_iter().flatten();
+    let encoded =
+        binary.filter_map(|(key, bytes)| Some((key, to_json(&bytes)?.as_str()?.to_owned())));
+    encoded.chain(object.data.into_iter().flatten()).collect()
 }
 
 /// A field at the top of a document. Empty if it is missing or no text.

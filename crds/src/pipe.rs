@@ -83,6 +83,8 @@ use crate::refusal;
      || has(self.to.opensearch) && has(self.to.opensearch.upsert)"
 )
 .message(refusal::DEBEZIUM_NEEDS_UPSERT))]
+#[x_kube(validation = Rule::new("!has(self.decode) || self.decode != 'DynamoDB' || !has(self.to.opensearch) || !has(self.to.opensearch.upsert)")
+    .message(refusal::DYNAMODB_TARGET))]
 #[x_kube(validation = Rule::new("!has(self.list) || has(self.decode) && self.decode == 'JsonList'").message(refusal::LIST_NEEDS_DECODE))]
 #[x_kube(validation = Rule::new(
     "!has(self.mapping) || has(self.to.s3) && !(self.to.s3.format in ['Raw', 'Text']) || has(self.to.postgresql) || has(self.to.opensearch) \
@@ -131,7 +133,8 @@ pub struct PipeSpec {
 
     /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, zlib and zstd, removes a
     /// byte order mark, and splits JSON objects that follow each other. `JsonList` also makes an object of each element of `list`.
-    /// `Debezium` applies change events as upserts and deletions. `CloudWatchLogs` makes an object of each log event from a
+    /// `Debezium` applies change events as upserts and deletions. `DynamoDB` makes a row of the item in a change record.
+    /// `CloudWatchLogs` makes an object of each log event from a
     /// subscription filter, and `CloudWatchLogsMessages` keeps only its message. `GlueSchemaRegistry` removes the header of AWS's
     /// serializers. `None` keeps the bytes. Defaults to `None` for `http` and for the formats `Raw` and `Text` of `s3`, and to `Json`
     /// for other targets. Functions and streams get records unchanged.

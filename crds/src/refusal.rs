@@ -279,6 +279,21 @@ pub const COLUMN_TYPE: &str = "a column needs a type such as bigint, double, dec
 pub const COLUMN_SOURCE: &str = "metadata excludes field, epochUnit and encoding: remove them";
 /// `Pipe.spec.decode` with a target that takes whole records.
 pub const DECODE_TARGET: &str = "functions and streams get records unchanged: remove decode";
+/// `Pipe.spec.decode: DynamoDB` with a target that cannot order changes by their time.
+pub const DYNAMODB_TARGET: &str = "decode DynamoDB cannot upsert into opensearch, where an older change could replace a newer one: use postgresql, or remove upsert";
+/// `DataStream.spec.format.framing`.
+pub const FORMAT_FRAMING: &str = "Json needs the framing Glue or Confluent, and only Avro has SingleObject and Container: plain JSON needs no format";
+/// `DataStream.spec.format` without a source of schemas.
+pub const FORMAT_SCHEMAS: &str =
+    "the format needs schemas: set schemas to the name of a ConfigMap, or set registry";
+/// `DataStream.spec.format.registry`.
+pub const FORMAT_REGISTRY: &str = "registry needs the framing Confluent and a url, or the framing Glue and a region; a url for Glue also needs credentials";
+/// `DataStream.spec.format.message`.
+pub const FORMAT_MESSAGE: &str = "message requires the type Protobuf: for Avro, set file";
+/// `DataStream.spec.format.registry.url`.
+pub const REGISTRY_URL: &str = "url must begin with http:// or https://, and have no password: put that into the Secret of credentials";
+/// `DataStream.spec.format.registry.region`.
+pub const REGISTRY_REGION: &str = "region must be an AWS region, such as eu-west-1";
 /// `Pipe.spec.decode: Debezium` with a target that cannot update and delete.
 pub const DEBEZIUM_NEEDS_UPSERT: &str = "decode Debezium requires postgresql or opensearch with upsert: set upsert.key to the primary key of the source table";
 /// `Pipe.spec.list` with another `decode`.

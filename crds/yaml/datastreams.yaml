@@ -371,6 +371,110 @@ spec:
                 required:
                 - keyId
                 type: object
+              format:
+                description: |-
+                  What the records are, if they are not plain JSON. Searches, pipes and the command line decode them with it. The Kinesis API
+                  still takes and returns any bytes.
+                properties:
+                  file:
+                    description: The file with the schema of records that name none. Defaults to the only one.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  framing:
+                    default: None
+                    description: |-
+                      How a record names its schema. `None`: it does not. `Glue` and `Confluent`: with the header of that registry.
+                      `SingleObject`: with Avro's fingerprint. `Container`: the record is an Avro file, which includes its schema.
+                    enum:
+                    - None
+                    - Glue
+                    - Confluent
+                    - SingleObject
+                    - Container
+                    type: string
+                  message:
+                    description: Full name of the Protobuf message of records that name none, such as `shop.Order`. Defaults to the only one.
+                    maxLength: 512
+                    minLength: 1
+                    type: string
+                  registry:
+                    description: The registry that has the schemas which `schemas` lacks.
+                    properties:
+                      credentials:
+                        description: |-
+                          Name of a Secret. For Confluent, it has `username` and `password`, or `token`. For Glue, it has `AWS_ACCESS_KEY_ID` and
+                          `AWS_SECRET_ACCESS_KEY`, and defaults to the IAM role of the gateways.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      region:
+                        description: AWS region of Glue.
+                        maxLength: 64
+                        type: string
+                        x-kubernetes-validations:
+                        - message: region must be an AWS region, such as eu-west-1
+                          rule: self.matches('^[a-z0-9-]+$')
+                      tls:
+                        description: A private CA and a client certificate.
+                        properties:
+                          ca:
+                            description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                            properties:
+                              key:
+                                description: Key of the entry.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          clientCertificate:
+                            description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        type: object
+                      url:
+                        description: URL of the registry. For Glue, it defaults to that of AWS in `region`.
+                        maxLength: 2048
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'url must begin with http:// or https://, and have no password: put that into the Secret of credentials'
+                          rule: self.matches('^https?://[^@]+$')
+                    type: object
+                  schemas:
+                    description: |-
+                      Name of a `ConfigMap` with `.avsc` files, `.proto` files or a descriptor set. For `Glue` and `Confluent`, the name of a file
+                      is the ID of its schema, as in `17.avsc`.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  type:
+                    description: '`Avro`, `Protobuf`, or `Json` behind the header of a registry.'
+                    enum:
+                    - Avro
+                    - Protobuf
+                    - Json
+                    type: string
+                required:
+                - type
+                type: object
+                x-kubernetes-validations:
+                - message: 'Json needs the framing Glue or Confluent, and only Avro has SingleObject and Container: plain JSON needs no format'
+                  rule: self.type == 'Avro' || self.framing in ['Glue', 'Confluent'] || self.type == 'Protobuf' && self.framing == 'None'
+                - message: 'the format needs schemas: set schemas to the name of a ConfigMap, or set registry'
+                  rule: has(self.schemas) || has(self.registry) || self.type == 'Json' || self.framing == 'Container'
+                - message: registry needs the framing Confluent and a url, or the framing Glue and a region; a url for Glue also needs credentials
+                  rule: '!has(self.registry) || self.framing == ''Confluent'' && has(self.registry.url) || self.framing == ''Glue'' && has(self.registry.region) && (has(self.registry.credentials) || !has(self.registry.url))'
+                - message: 'message requires the type Protobuf: for Avro, set file'
+                  rule: '!has(self.message) || self.type == ''Protobuf'''
               localRetention:
                 description: |-
                   How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`, and at least `1m`.

@@ -47,7 +47,8 @@ ALLOWED = {
     "volumeMounts": [{"name": "b", "mountPath": "/mnt/b"}],
 }
 
-pytestmark = [pytest.mark.usefixtures("policy"), pytest.mark.parametrize("kind", KINDS)]
+pytestmark = pytest.mark.usefixtures("policy")
+each_kind = pytest.mark.parametrize("kind", KINDS)
 
 
 def manifest(kind: str, name: str, pods: dict) -> str:
@@ -82,6 +83,7 @@ def policy(kubectl: Kubectl) -> Iterator[None]:
     kubectl("delete", "--filename=-", stdin=objects)
 
 
+@each_kind
 def test_a_team_sizes_and_places_its_pods(kubectl: Kubectl, kind: str) -> None:
     of_pool = {"minReplicas": 3, "maxReplicas": 6, "disruptionBudget": "Enabled"} if kind == "ShardPool" else {}
     assert denial(kubectl, kind, {}) == denial(kubectl, kind, ALLOWED | of_pool) == ""
@@ -91,6 +93,7 @@ def test_a_team_sizes_and_places_its_pods(kubectl: Kubectl, kind: str) -> None:
         assert set(fields) == {*ALLOWED, *GUARDED, *of_pool, "replicas"}, "decide who may set the new field"
 
 
+@each_kind
 def test_other_settings_need_a_permission(kubectl: Kubectl, kind: str) -> None:
     for field, (value, message) in GUARDED.items():
         assert message in denial(kubectl, kind, {field: value})
@@ -98,6 +101,7 @@ def test_other_settings_need_a_permission(kubectl: Kubectl, kind: str) -> None:
     assert [denial(kubectl, kind, STORED, user=user) for user in ("editor", "operator")] == ["", ""]
 
 
+@each_kind
 def test_only_what_an_edit_adds_is_checked(kubectl: Kubectl, kind: str) -> None:
     def edit(**fields: object) -> str:
         return denial(kubectl, kind, STORED | fields, "stored")
@@ -106,3 +110,20 @@ def test_only_what_an_edit_adds_is_checked(kubectl: Kubectl, kind: str) -> None:
     assert denial(kubectl, kind, {"shardsPerPod": 10}, "stored") == ""
     assert "sets annotations" in edit(annotations={"inject": "other"})
     assert "configmaps/theirs" in edit(volumes=[{"name": "c", "configMap": {"name": "theirs"}}])
+
+
+def test_a_format_needs_the_permission_to_read_its_objects(kubectl: Kubectl) -> None:
+    def with_format(schemas: str = "mine", **registry: object) -> str:
+        settings = {"type": "Avro", "framing": "Confluent", "schemas": schemas, "registry": {"url": "https://r", **registry}}
+        stream = json.loads(manifest("DataStream", "plain", {})) | {"spec": {"format": settings}}
+        try:
+            kubectl("apply", "--filename=-", HERE, "--as=team", "--dry-run=server", stdin=json.dumps(stream))
+        except KubectlError as error:
+            return str(error)
+        return ""
+
+    assert with_format(credentials="mine") == ""
+    assert "configmaps/theirs" in with_format("theirs")
+    assert "secrets/theirs" in with_format(credentials="theirs")
+    assert "secrets/theirs" in with_format(tls={"ca": {"name": "theirs", "key": "ca"}})
+    assert "secrets/theirs" in with_format(tls={"clientCertificate": "theirs"})

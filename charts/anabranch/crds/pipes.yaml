@@ -76,7 +76,8 @@ spec:
                 description: |-
                   How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, zlib and zstd, removes a
                   byte order mark, and splits JSON objects that follow each other. `JsonList` also makes an object of each element of `list`.
-                  `Debezium` applies change events as upserts and deletions. `CloudWatchLogs` makes an object of each log event from a
+                  `Debezium` applies change events as upserts and deletions. `DynamoDB` makes a row of the item in a change record.
+                  `CloudWatchLogs` makes an object of each log event from a
                   subscription filter, and `CloudWatchLogsMessages` keeps only its message. `GlueSchemaRegistry` removes the header of AWS's
                   serializers. `None` keeps the bytes. Defaults to `None` for `http` and for the formats `Raw` and `Text` of `s3`, and to `Json`
                   for other targets. Functions and streams get records unchanged.
@@ -88,6 +89,7 @@ spec:
                 - GlueSchemaRegistry
                 - Debezium
                 - JsonList
+                - DynamoDB
                 type: string
               filter:
                 description: |-
@@ -143,7 +145,9 @@ spec:
                       - Nanoseconds
                       type: string
                     field:
-                      description: Path of a field, such as `user.country` or `items.0.price`. Defaults to the name of the column.
+                      description: |-
+                        Path of a field, such as `user.country`, `items.0.price` or `tags[key=team].value`. It can enter text that is
+                        JSON. Defaults to the name of the column.
                       maxLength: 255
                       minLength: 1
                       type: string
@@ -2209,6 +2213,8 @@ spec:
               rule: '!has(self.decode) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)'
             - message: 'decode Debezium requires postgresql or opensearch with upsert: set upsert.key to the primary key of the source table'
               rule: '!has(self.decode) || self.decode != ''Debezium'' || has(self.to.postgresql) && has(self.to.postgresql.upsert) || has(self.to.opensearch) && has(self.to.opensearch.upsert)'
+            - message: 'decode DynamoDB cannot upsert into opensearch, where an older change could replace a newer one: use postgresql, or remove upsert'
+              rule: '!has(self.decode) || self.decode != ''DynamoDB'' || !has(self.to.opensearch) || !has(self.to.opensearch.upsert)'
             - message: 'list requires decode JsonList: set it, or remove list'
               rule: '!has(self.list) || has(self.decode) && self.decode == ''JsonList'''
             - message: 'mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it'

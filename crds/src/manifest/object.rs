@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 
 use anabranch_user_files::{Document, YamlError};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{CustomResourceExt, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{DocumentLocation, Reader, parse};
+use super::{DocumentLocation, Reader, config_map_files, parse};
 use crate::Secrets;
+use crate::data_stream::RecordFormat;
 
 /// Keeps the schemas that it has generated. An error names the field and the correction.
 #[derive(Default)]
@@ -35,6 +36,18 @@ impl ObjectParser {
         self.reader
             .add_secret(secret, nowhere())
             .map_err(|error| without_location(&error.to_string()))
+    }
+
+    /// Adds a `ConfigMap` to the result of [`Self::into_secrets`], with the key [`RecordFormat::config_map_key`].
+    pub fn add_config_map(&mut self, manifest: &Value) -> Result<(), String> {
+        let parsed = document(manifest)?.parse();
+        let object: ConfigMap = parsed.map_err(|error| error.to_string())?;
+        let key = RecordFormat::config_map_key(object.metadata.name.as_deref().unwrap_or_default());
+        self.reader
+            .manifests
+            .secrets
+            .insert(key, config_map_files(object));
+        Ok(())
     }
 
     /// The entries of the added Secrets.

@@ -22,6 +22,8 @@ pub enum Decoding {
     GlueSchemaRegistry,
     Debezium,
     JsonList,
+    #[serde(rename = "DynamoDB")]
+    DynamoDb,
 }
 
 /// Where a column takes its value from.
@@ -29,7 +31,8 @@ pub enum Decoding {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.metadata) || !has(self.field) && !has(self.epochUnit) && !has(self.encoding)").message(refusal::COLUMN_SOURCE))]
 pub struct ColumnSource {
-    /// Path of a field, such as `user.country` or `items.0.price`. Defaults to the name of the column.
+    /// Path of a field, such as `user.country`, `items.0.price` or `tags[key=team].value`. It can enter text that is
+    /// JSON. Defaults to the name of the column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 255))]
     pub field: Option<String>,

@@ -12,6 +12,7 @@ use clap::Args;
 
 use crate::record::RecordStyle;
 use crate::server_time;
+use crate::stream_format::{DecodeArgs, StreamFormat};
 
 /// Maximum `GetRecords` calls. Several calls may return no records before the position of the next record.
 const CALLS_MAX: u32 = 100;
@@ -41,9 +42,8 @@ pub struct GetArgs {
     #[arg(long, short)]
     verbose: bool,
 
-    /// Unpack aggregated records of the KPL, and decompress gzip, zlib and zstd; an aggregated record counts as one for -n
-    #[arg(long)]
-    decode: bool,
+    #[command(flatten)]
+    decoding: DecodeArgs,
 
     #[command(flatten)]
     client: ClientArgs,
@@ -60,16 +60,19 @@ Examples:
     anabranch get orders 0 --from 5m -n 100 -v";
 
 pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
-    let kinesis = args.client.connect()?;
+    let kinesis = std::sync::Arc::new(args.client.connect()?);
     let shard = full_shard_id(&args.shard);
     let from = server_time::resolve(&kinesis, args.from.clone()).await?;
     let input = from.shard_iterator_input(&args.stream, &shard);
     let output: GetShardIteratorOutput = kinesis.call(Action::GetShardIterator, &input).await?;
     let mut iterator = output.shard_iterator;
+    let format =
+        StreamFormat::of(&kinesis, &args.stream, &args.decoding, args.output.output).await?;
     let style = RecordStyle {
         output: args.output.output,
         verbose: args.verbose,
-        decode: args.decode,
+        decode: args.decoding.decode,
+        format: format.as_ref(),
         destination: Destination::stdout(),
     };
 
@@ -107,6 +110,7 @@ pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
         };
         let step = progress.observe(&mut output.records, timing);
         for record in &output.records {
+            style.fetch_schemas(record).await;
             style.write(&mut stdout, &shard, record)?;
             left = left.saturating_sub(1);
         }

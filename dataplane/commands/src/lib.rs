@@ -29,6 +29,7 @@ pub mod reshard;
 mod server_time;
 pub mod shards;
 pub mod status;
+mod stream_format;
 pub mod streams;
 pub mod support_bundle;
 mod table;

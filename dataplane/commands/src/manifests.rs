@@ -9,6 +9,7 @@ mod unified_diff;
 
 use std::time::{Duration, Instant};
 
+use anabranch_catalog::manifests::RecordFormat;
 use anabranch_catalog::manifests::api::{
     AppliedObject, ApplyManifestsInput, DeleteManifestsInput, DeleteManifestsOutput, DeleteOutcome,
     DeletedObject, Kind, ObjectName,
@@ -34,13 +35,14 @@ use crate::objects;
 
 /// How long `delete` waits until the objects are gone.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(1);
+const FOREIGN_CONFIG_MAP: &str = "only a single server stores the kind ConfigMap, and only while a stream names it in spec.format";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Create or change streams, queues and pipes from manifests
 ///
-/// Takes the kinds DataStream, Queue, StreamConsumer, Pipe and Secret. A field that a manifest leaves out returns to its default,
+/// Takes the kinds DataStream, Queue, StreamConsumer, Pipe and Secret, and a ConfigMap with the schemas of a stream. A field that a manifest leaves out returns to its default,
 /// so run `anabranch diff` first. A manifest is rejected if leaving out a field would shorten the retention or stop the encryption.
-/// On a single server, pipes and Secrets need the file admin-key of its data directory. For a cluster, use
+/// On a single server, pipes, Secrets and formats need the file admin-key of its data directory. For a cluster, use
 /// `kubectl anabranch apply`. Exits with 3 if it has skipped a document of another kind.
 #[derive(Debug, Args)]
 #[command(after_long_help = APPLY_EXAMPLES)]
@@ -135,7 +137,25 @@ impl Documents {
         let mut has_skipped = false;
         for document in documents {
             match kind_of(&document) {
-                Ok(Kind::Pipe | Kind::Secret) if kubectl.is_some() => for_kubectl.push(document),
+                // A single server deletes the `ConfigMap` of a stream with it. Any other may belong to another program.
+                Ok(Kind::ConfigMap) if !may_pass(&document) => {
+                    let name = document["metadata"]["name"].as_str().unwrap_or_default();
+                    let is_named = manifests
+                        .secrets
+                        .contains_key(&RecordFormat::config_map_key(name));
+                    if is_named && kubectl.is_none() {
+                        for_server.push(document);
+                    } else {
+                        print_message(&format!(
+                            "warning: {} skipped: {FOREIGN_CONFIG_MAP}",
+                            title(&document)
+                        ));
+                        has_skipped = true;
+                    }
+                }
+                Ok(Kind::Pipe | Kind::Secret | Kind::ConfigMap) if kubectl.is_some() => {
+                    for_kubectl.push(document)
+                }
                 Ok(_) => for_server.push(document),
                 Err(_) if kubectl.is_some() && may_pass(&document) => for_kubectl.push(document),
                 Err(reason) => {
@@ -153,6 +173,21 @@ impl Documents {
             has_skipped,
             kubectl,
         })
+    }
+
+    /// Reports the `ConfigMap`s that the server has not stored, and returns the other objects.
+    fn without_skipped(&mut self, mut objects: Vec<AppliedObject>) -> Vec<AppliedObject> {
+        let is_skipped = |it: &mut AppliedObject| {
+            it.kind == Kind::ConfigMap && it.outcome == ApplyOutcome::Unused
+        };
+        for object in objects.extract_if(.., is_skipped) {
+            print_message(&format!(
+                "warning: ConfigMap {} skipped: {FOREIGN_CONFIG_MAP}",
+                object.name
+            ));
+            self.has_skipped = true;
+        }
+        objects
     }
 
     /// Fails if kubectl would delete an object that has an owner.
@@ -207,7 +242,7 @@ impl Documents {
 /// The kind of a document, or why a server does not take the document. Other projects have a kind `Queue` too.
 fn kind_of(document: &Value) -> Result<Kind, String> {
     let kind: Kind = document["kind"].as_str().unwrap_or_default().parse()?;
-    if !is_of_anabranch(document) {
+    if !is_of_anabranch(document) && kind != Kind::ConfigMap {
         return Err("its apiVersion is not of the group anabranch.dev".to_owned());
     }
     Ok(kind)
@@ -221,7 +256,10 @@ fn is_of_anabranch(document: &Value) -> bool {
 
 /// Rejects a document of a known kind if it is unclear which object it names.
 fn check_name(document: &Value) -> anyhow::Result<()> {
-    let Ok(kind) = kind_of(document) else {
+    let Some(kind) = kind_of(document)
+        .ok()
+        .filter(|kind| *kind != Kind::ConfigMap)
+    else {
         return Ok(());
     };
     let invalid = |reason: String| anyhow!("{}: {reason}", title(document));
@@ -272,7 +310,7 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     if !args.dry_run {
         losses::confirm_retentions(&kinesis, &input.manifests, &args.confirmation).await?;
     }
-    for object in send(&kinesis, &input).await? {
+    for object in documents.without_skipped(send(&kinesis, &input).await?) {
         let applied = Applied {
             kind: object.kind.to_string().to_lowercase(),
             name: object.name,
@@ -339,14 +377,14 @@ pub async fn diff(args: DiffArgs) -> Result<Outcome, Failure> {
 }
 
 async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
-    let documents = Documents::divide(&args.files.read_checked()?, |_| true)?;
+    let mut documents = Documents::divide(&args.files.read_checked()?, |_| true)?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
         dry_run: true,
         ..ApplyManifestsInput::default()
     };
     let mut differs = false;
-    for object in send(&args.server.connect().await?, &input).await? {
+    for object in documents.without_skipped(send(&args.server.connect().await?, &input).await?) {
         let name = path(object.kind, &object.name);
         if matches!(
             object.outcome,
@@ -354,7 +392,7 @@ async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
         ) {
             differs = true;
             print_line(&format!("--- live/{name}\n+++ applied/{name}"))?;
-            if object.kind == Kind::Secret {
+            if matches!(object.kind, Kind::Secret | Kind::ConfigMap) {
                 print_line("The values differ, and are not shown.")?;
             } else {
                 let before = yaml(object.current.as_ref())?;
@@ -498,7 +536,7 @@ async fn wait_until_gone(
     for pipe in remaining.iter().filter(|object| object.kind == Kind::Pipe) {
         wait_until_removed(kinesis, &pipe.name).await?;
     }
-    remaining.retain(|object| !matches!(object.kind, Kind::Pipe | Kind::Secret));
+    remaining.retain(|object| !matches!(object.kind, Kind::Pipe | Kind::Secret | Kind::ConfigMap));
 
     let deadline = Instant::now() + DELETE_TIMEOUT;
     while let Some(first) = remaining.first() {

@@ -5,31 +5,34 @@ mod entries;
 mod json;
 mod lines;
 mod summary;
+mod unpack;
 mod writer;
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, print_json, print_line, print_message,
 };
-use anabranch_client::{CallError, Kinesis};
+use anabranch_client::{CallError, FormatError, FormatQuery, Kinesis};
+use anabranch_formats::Encoder;
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput};
 use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use serde_json::json;
-use tokio::io::{AsyncBufRead, BufReader};
+use tokio::io::AsyncBufRead;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::batch::Pending;
 use self::entries::Entries;
-use self::lines::{INPUT_BYTES_MAX, Line, Lines};
+use self::lines::{INPUT_BYTES_MAX, Lines};
 use self::summary::Summary;
 use self::writer::Writer;
 
@@ -42,10 +45,13 @@ const LINGER: Duration = Duration::from_millis(50);
 /// with --file, and writes each line as one record in batches with PutRecords. Throttled records and failed calls are
 /// retried. Delivery is at least once: if a response is lost, the retry may write a record twice.
 ///
+/// Unpacks input in gzip or zstd. Refuses input whose lines are not records, such as Parquet or indented JSON.
+///
 /// The records of a partition key keep their order. At a record that cannot be written, the command stops and names the
 /// lines that are not written.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent flags")]
 pub struct PutArgs {
     /// Name of the stream
     stream: String,
@@ -74,6 +80,14 @@ pub struct PutArgs {
     /// `queue receive` print it with `--output json`
     #[arg(long, value_name = "text|json", default_value = "text", hide_possible_values = true, conflicts_with_all = ["key_separator", "whole"])]
     input: Input,
+
+    /// Encode each JSON record in the format of the stream, such as Avro or Protobuf
+    #[arg(long)]
+    encode: bool,
+
+    /// The schema for --encode, if the stream has the framing of Glue or Confluent [default: the only file]
+    #[arg(long, value_name = "ID", requires = "encode")]
+    schema: Option<String>,
 
     /// Choose the shard by this hash key (0 to 2^128-1) instead of the hash of the partition key
     #[arg(long, value_name = "NUMBER")]
@@ -130,6 +144,9 @@ Examples:
     anabranch put orders --file keyed.tsv --key-separator '\\t'
     anabranch put orders --file orders.jsonl --key-field customer.id
 
+  Write JSON Lines to a stream of Avro or Protobuf:
+    anabranch put orders --file orders.json.gz --encode
+
   Copy new records with their keys:
     anabranch tail orders -o json | anabranch put archive --input json
 
@@ -174,21 +191,51 @@ impl Stop {
 }
 
 pub async fn run(args: PutArgs) -> Result<Outcome, Failure> {
-    let kinesis = args.client.connect()?;
+    let kinesis = Arc::new(args.client.connect()?);
+    let encoder = if args.encode {
+        Some(encoder(&kinesis, &args).await?)
+    } else {
+        None
+    };
+    let mut entries = Entries::new(&args);
+    entries.encoder = encoder.as_ref();
     match &args.data {
-        Some(data) if data != "-" => put_one(&kinesis, &args, data.clone().into_bytes()).await,
+        Some(data) if data != "-" => {
+            put_one(&kinesis, &args, entries, data.clone().into_bytes()).await
+        }
         _ if args.whole => {
             let mut data = Vec::new();
             open(&args)?
                 .take(INPUT_BYTES_MAX as u64 + 1)
                 .read_to_end(&mut data)?;
-            put_one(&kinesis, &args, data).await
+            put_one(&kinesis, &args, entries, data).await
         }
-        _ => put_lines(&kinesis, &args).await,
+        _ => put_lines(&kinesis, &args, entries).await,
     }
 }
 
-/// Opens standard input as a file too, so that Tokio reads it on a blocking thread.
+async fn encoder(kinesis: &Arc<Kinesis>, args: &PutArgs) -> Result<Encoder, Failure> {
+    let stream = &args.stream;
+    let query = FormatQuery {
+        kinesis: Arc::clone(kinesis),
+        stream: stream.clone(),
+        is_producer: true,
+    };
+    let encoder = match query.format().await {
+        Ok(Some(format)) => format.encoder(args.schema.as_deref()).await,
+        Ok(None) => {
+            let text = format!(
+                "--encode needs spec.format of the stream {stream}, and the permission kinesis:PutRecords"
+            );
+            return Err(anyhow::anyhow!(text).into());
+        }
+        Err(FormatError::Call(error)) => return Err(error.into()),
+        Err(FormatError::Schema(error)) => Err(error),
+    };
+    Ok(encoder.map_err(anyhow::Error::new)?)
+}
+
+/// Opens standard input as a file too.
 fn open(args: &PutArgs) -> Result<std::fs::File, Failure> {
     let cannot_read =
         |path: &Path, error| Failure::usage(format!("cannot read {}: {error}", path.display()));
@@ -198,8 +245,12 @@ fn open(args: &PutArgs) -> Result<std::fs::File, Failure> {
     }
 }
 
-async fn put_one(kinesis: &Kinesis, args: &PutArgs, data: Vec<u8>) -> Result<Outcome, Failure> {
-    let mut entries = Entries::new(args);
+async fn put_one(
+    kinesis: &Kinesis,
+    args: &PutArgs,
+    mut entries: Entries<'_>,
+    data: Vec<u8>,
+) -> Result<Outcome, Failure> {
     let entry = entries.of_data(data).map_err(anyhow::Error::new)?;
     for warning in entries.new_warnings {
         print_message(&format!("warning: {}", warning.text()));
@@ -229,7 +280,11 @@ async fn put_one(kinesis: &Kinesis, args: &PutArgs, data: Vec<u8>) -> Result<Out
     Ok(Outcome::Done)
 }
 
-async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure> {
+async fn put_lines(
+    kinesis: &Kinesis,
+    args: &PutArgs,
+    entries: Entries<'_>,
+) -> Result<Outcome, Failure> {
     let file = open(args)?;
     if file.is_terminal() {
         args.output
@@ -240,10 +295,10 @@ async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure
         Some(metadata) => args.output.progress(Some(metadata.len()), "bytes"),
         None => args.output.progress(None, "records"),
     };
-    let input = BufReader::with_capacity(1 << 20, tokio::fs::File::from_std(file));
+    let input = unpack::content(file, progress.clone());
     let mut transfer = Transfer {
         lines: Lines::new(input).with_limit(args.input.line_bytes_max()),
-        entries: Entries::new(args),
+        entries,
         writer: Writer::new(kinesis, args, &progress),
         progress: &progress,
         next_line: Some(1),
@@ -338,10 +393,10 @@ impl<R: AsyncBufRead + Unpin> Transfer<'_, R> {
     }
 
     /// Turns the `input` with the line number `line` into a record. Returns `None` if the line is left out.
-    fn record(&mut self, line: u64, input: Line) -> Result<Option<Pending>, Stop> {
+    fn record(&mut self, line: u64, input: Vec<u8>) -> Result<Option<Pending>, Stop> {
         let entry = self
             .entries
-            .of_line(line, input.text)
+            .of_line(line, input)
             .map_err(|error| Stop::at_line(line, error))?;
         for warning in self.entries.new_warnings.drain(..) {
             let message = format!("warning: line {line}: {}", warning.text());
@@ -349,12 +404,9 @@ impl<R: AsyncBufRead + Unpin> Transfer<'_, R> {
         }
 
         // The progress bar of a file counts bytes, and that of a pipe counts records.
-        let counts_bytes = self.progress.length().is_some();
-        self.progress.inc(if counts_bytes {
-            input.input_bytes as u64
-        } else {
-            1
-        });
+        if self.progress.length().is_none() {
+            self.progress.inc(1);
+        }
         Ok(entry.map(|entry| Pending {
             line,
             entry,

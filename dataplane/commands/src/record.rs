@@ -9,16 +9,20 @@ use anabranch_wire::content::{AGGREGATE_BYTES_MAX, Excerpt, Expander, Members};
 use anabranch_wire::shapes::Record;
 use serde_json::{Map, Value, json};
 
+use crate::stream_format::StreamFormat;
+
 /// This much content tells compressed data from data that only begins like it.
 const SAMPLE_BYTES: usize = 1024;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RecordStyle {
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RecordStyle<'a> {
     pub(crate) output: Output,
     /// Whether text output has time, shard, sequence number and partition key before the data.
     pub(crate) verbose: bool,
     /// Whether aggregates are unpacked, and compressed data is expanded.
     pub(crate) decode: bool,
+    /// Implies `decode`.
+    pub(crate) format: Option<&'a StreamFormat>,
     pub(crate) destination: Destination,
 }
 
@@ -33,11 +37,18 @@ struct Line<'a> {
     encodings: Vec<String>,
 }
 
-impl RecordStyle {
+impl RecordStyle<'_> {
+    /// Comes before [`Self::write`].
+    pub(crate) async fn fetch_schemas(self, record: &Record) {
+        if let Some(format) = self.format {
+            format.fetch_schemas(record).await;
+        }
+    }
+
     /// Writes one record, or each of its user records, and a line feed.
     pub(crate) fn write(self, to: &mut impl Write, shard: &str, record: &Record) -> io::Result<()> {
         let partition_key = record.partition_key.as_deref();
-        if !self.decode {
+        if !self.decode && self.format.is_none() {
             self.suggest_decoding(record);
             let line = Line {
                 shard,
@@ -55,6 +66,23 @@ impl RecordStyle {
         let mut is_too_large = matches!(members, Members::Oversize(_));
         let mut is_damaged = false;
         for member in members.all() {
+            if let Some(format) = self.format
+                && let Some(documents) = format.decode(record, &member.data)
+            {
+                for data in &documents {
+                    let mut line = Line {
+                        shard,
+                        record,
+                        sub_sequence_number: member.sub_sequence_number,
+                        partition_key: member.partition_key.or(partition_key),
+                        data,
+                        encodings: member.encodings(None),
+                    };
+                    line.encodings.push(format.name().to_owned());
+                    self.write_line(to, &line)?;
+                }
+                continue;
+            }
             // A part of the content would pass for all of it in a copy, so the stored data takes its place.
             let content = Some(expander.content(&member.data)).filter(|it| !it.is_truncated);
             is_too_large |= content.is_none();
@@ -91,6 +119,13 @@ impl RecordStyle {
             let hint =
                 format!("hint: a record is encoded with {encoding}; --decode prints its content");
             HINT.call_once(|| print_message(&hint));
+        } else if str::from_utf8(record.data.as_ref()).is_err() || record.data.as_ref().contains(&0)
+        {
+            HINT.call_once(|| {
+                print_message(
+                    "hint: a record is binary; for Avro or Protobuf, set spec.format of the stream",
+                );
+            });
         }
     }
 
@@ -199,7 +234,7 @@ mod tests {
         }
     }
 
-    fn written(style: RecordStyle, data: &'static [u8]) -> String {
+    fn written(style: RecordStyle<'_>, data: &'static [u8]) -> String {
         let mut text = Vec::new();
         style
             .write(&mut text, "shardId-000000000001", &record(data))
@@ -213,6 +248,7 @@ mod tests {
             output: Output::Text,
             verbose: false,
             decode: false,
+            format: None,
             destination: Destination::Exact,
         };
         assert_eq!(written(plain, b"hello"), "hello\n");
@@ -220,6 +256,7 @@ mod tests {
             output: Output::Text,
             verbose: true,
             decode: false,
+            format: None,
             destination: Destination::Exact,
         };
         assert_eq!(
@@ -234,6 +271,7 @@ mod tests {
             output: Output::Json,
             verbose: false,
             decode: false,
+            format: None,
             destination: Destination::Exact,
         };
         assert!(written(style, b"hello").contains(r#""data":"hello""#));

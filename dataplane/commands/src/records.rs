@@ -27,8 +27,8 @@ const PAGE_RECORDS: usize = 1_000;
 /// Find records of a stream by partition key and content
 ///
 /// Searches all shards in the order of arrival: from the oldest record on, or with --last from the newest one back.
-/// Deaggregates records that the KPL has aggregated, and decompresses gzip, zlib and zstd. Consumers do not notice the
-/// search: it counts against no limit of a shard.
+/// Deaggregates records that the KPL has aggregated, decompresses gzip, zlib and zstd, and decodes Avro and Protobuf
+/// if the stream has a format. Consumers do not notice the search: it counts against no limit of a shard.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct RecordsArgs {
@@ -62,7 +62,7 @@ pub struct RecordsArgs {
     #[arg(long, value_name = "PATTERN", allow_hyphen_values = true)]
     filter: Vec<String>,
 
-    /// Search and print the data as it is stored: aggregated and compressed
+    /// Search and print the data as it is stored: aggregated, compressed and encoded
     #[arg(long)]
     raw: bool,
 
@@ -98,7 +98,7 @@ Examples:
     anabranch records payments --last 5 --filter '{data: {type: [card]}}'
 
   Copy the records of one customer to another stream:
-    anabranch records orders -k c-88 -o json | anabranch put copy --input json";
+    anabranch records orders -k c-88 -n 100000 -o json | anabranch put copy --input json";
 
 pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
@@ -131,6 +131,8 @@ pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         input,
         searched: 0,
         incomplete: 0,
+        unreadable: 0,
+        unreadable_reason: None,
         misrouted: 0,
     };
     match args.range.last {
@@ -152,6 +154,8 @@ struct Search<'a> {
     input: SearchInput,
     searched: u64,
     incomplete: u64,
+    unreadable: u64,
+    unreadable_reason: Option<String>,
     misrouted: u64,
 }
 
@@ -165,6 +169,10 @@ impl Search<'_> {
         self.input.cursor = Some(page.cursor.clone());
         self.searched += page.searched_records;
         self.incomplete += page.incomplete_records;
+        self.unreadable += page.unreadable_records;
+        if self.unreadable_reason.is_none() {
+            self.unreadable_reason.clone_from(&page.unreadable_reason);
+        }
         self.misrouted += page.misrouted_records;
         Ok(page)
     }
@@ -185,6 +193,14 @@ impl Search<'_> {
                     "{found} found; searched {searched} records, {left} left"
                 ));
                 if !page.is_at_end {
+                    let limit = if found >= args.limit {
+                        "--limit"
+                    } else {
+                        "--search"
+                    };
+                    self.warn(&format!(
+                        "the search has stopped at its {limit}, with {left} records left"
+                    ));
                     args.output
                         .print_status("hint: --last COUNT searches from the newest record back");
                 }
@@ -223,6 +239,9 @@ impl Search<'_> {
         args.output.print_status(&format!(
             "{found} found; searched the last {searched} records"
         ));
+        if found < count && !period.is_empty() {
+            self.warn("the search has stopped at its --search, before the oldest record");
+        }
         Ok(())
     }
 
@@ -246,13 +265,29 @@ impl Search<'_> {
         }
     }
 
+    /// Says what the output lacks, also if it is JSON.
+    fn warn(&self, text: &str) {
+        if !self.args.output.quiet {
+            print_message(&format!("warning: {text}"));
+        }
+    }
+
     fn print_omissions(&self) {
         let output = &self.args.output;
         if self.incomplete > 0 {
-            output.print_status(&format!(
+            self.warn(&format!(
                 "{} records are too large or damaged, and were searched only in part",
                 group_digits(self.incomplete)
             ));
+        }
+        match (&self.unreadable_reason, group_digits(self.unreadable)) {
+            (None, _) => {}
+            (Some(reason), _) if self.unreadable == 0 => {
+                self.warn(&format!("a record is printed as it is stored: {reason}"));
+            }
+            (Some(reason), count) => self.warn(&format!(
+                "{count} records could not be read, and may match. The first: {reason}"
+            )),
         }
         if self.misrouted > 0 {
             output.print_status(&format!(

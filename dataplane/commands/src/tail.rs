@@ -24,6 +24,7 @@ use crate::get::full_shard_id;
 use crate::range::{self, RangeArgs};
 use crate::record::RecordStyle;
 use crate::server_time;
+use crate::stream_format::{DecodeArgs, StreamFormat};
 
 /// Print the records of a stream as they arrive, like `tail -f`
 ///
@@ -66,9 +67,8 @@ pub struct TailArgs {
     #[arg(long, short)]
     verbose: bool,
 
-    /// Unpack aggregated records of the KPL, and decompress gzip, zlib and zstd; an aggregated record counts as one for -n
-    #[arg(long)]
-    decode: bool,
+    #[command(flatten)]
+    decoding: DecodeArgs,
 
     /// Polling interval per shard; AWS allows five GetRecords calls per second and shard, for all consumers together
     #[arg(long, value_name = "TIME", default_value = "250ms", value_parser = parse_duration, conflicts_with = "fan_out")]
@@ -118,6 +118,8 @@ pub async fn run(args: TailArgs) -> Result<Outcome, Failure> {
     };
     let mut printer = Printer {
         args: &args,
+        format: StreamFormat::of(&kinesis, &args.stream, &args.decoding, args.output.output)
+            .await?,
         printed: 0,
     };
     // Each shard continues after the last record that `--last` has read, so no record is missed or read twice.
@@ -203,6 +205,7 @@ fn position_at(millis: u64) -> Position {
 /// Prints records up to `--count`.
 struct Printer<'a> {
     args: &'a TailArgs,
+    format: Option<StreamFormat>,
     printed: u64,
 }
 
@@ -211,18 +214,20 @@ impl Printer<'_> {
         self.args.count.unwrap_or(u64::MAX) - self.printed
     }
 
-    fn print<'r>(
+    async fn print<'r>(
         &mut self,
         records: impl Iterator<Item = (&'r str, &'r Record)>,
     ) -> std::io::Result<()> {
         let style = RecordStyle {
             output: self.args.output.output,
             verbose: self.args.verbose,
-            decode: self.args.decode,
+            decode: self.args.decoding.decode,
+            format: self.format.as_ref(),
             destination: Destination::stdout(),
         };
-        let mut output = std::io::BufWriter::new(std::io::stdout().lock());
+        let mut output = std::io::BufWriter::new(std::io::stdout());
         for (shard, record) in records.take(usize::try_from(self.left()).unwrap_or(usize::MAX)) {
+            style.fetch_schemas(record).await;
             style.write(&mut output, shard, record)?;
             self.printed += 1;
         }
@@ -241,7 +246,8 @@ impl Printer<'_> {
                 records
                     .iter()
                     .map(|(shard, record)| (shard.as_str(), record)),
-            )?;
+            )
+            .await?;
         }
         Ok(backlog.ends)
     }
@@ -255,7 +261,8 @@ impl Printer<'_> {
             };
             match event {
                 Some(StreamEvent::Records { shard, records }) => {
-                    self.print(records.iter().map(|record| (shard.as_str(), record)))?;
+                    self.print(records.iter().map(|record| (shard.as_str(), record)))
+                        .await?;
                 }
                 Some(StreamEvent::Unconfirmed { shard }) => print_message(&format!(
                     "warning: {shard} may have more records: the server reports a lag, but returns none"

@@ -29,6 +29,7 @@ FOR_EVERY_CALLER |= {"anabranch:ApplyManifests", "anabranch:DeleteManifests", "a
 #: The operations that need another action than their own.
 ACTIONS = {
     "anabranch:CheckRecord": "kinesis:GetRecords",
+    "anabranch:DescribeFormat": "kinesis:GetRecords",
     "anabranch:DescribePositions": "kinesis:ListStreamConsumers",
     "anabranch:DescribePurge": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeReplay": "anabranch:UpdatePipe",

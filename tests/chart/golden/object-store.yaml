@@ -440,6 +440,10 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
+  # The schemas that streams name in spec.format.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get]
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [anabranch-backup]
@@ -1671,7 +1675,7 @@ spec:
     # The operator and whoever installs the chart may create StatefulSets, and thus any pod.
     - name: configures-pods-but-may-not-create-them
       expression: >-
-        (request.resource.resource == 'shardpools' || dyn(object).?spec.?podTemplate.hasValue())
+        (request.resource.resource == 'shardpools' || dyn(object).?spec.?podTemplate.hasValue() || dyn(object).?spec.?format.hasValue())
         && !authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('create').allowed()
         && !authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
   variables:
@@ -1696,11 +1700,16 @@ spec:
       expression: variables.pod.?volumes.orValue([]).filter(it, !(it in variables.stored.?volumes.orValue([])))
     - name: imagePullSecrets
       expression: variables.pod.?imagePullSecrets.orValue([]).filter(it, !(it in variables.stored.?imagePullSecrets.orValue([])))
+    - name: format
+      expression: >-
+        oldObject != null && dyn(object).?spec.?format == dyn(oldObject).?spec.?format ? dyn({}) : dyn(object).?spec.?format.orValue({})
     - name: secrets
       expression: >-
         variables.volumes.map(it, string(it.?secret.secretName.orValue(''))) + variables.imagePullSecrets.map(it, string(it.name))
+        + [string(variables.format.?registry.?credentials.orValue('')), string(variables.format.?registry.?tls.?ca.?name.orValue('')),
+        string(variables.format.?registry.?tls.?clientCertificate.orValue(''))]
     - name: configMaps
-      expression: variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+      expression: variables.volumes.map(it, string(it.?configMap.name.orValue(''))) + [string(variables.format.?schemas.orValue(''))]
     # The Secrets include the access keys, so this permission gives all streams too.
     - name: readsAllSecrets
       expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()

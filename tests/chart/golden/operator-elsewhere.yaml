@@ -692,6 +692,10 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
+  # The schemas that streams name in spec.format.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get]
   # Addresses of shard pods.
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

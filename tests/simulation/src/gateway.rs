@@ -91,6 +91,7 @@ impl Gateway {
         let parts = ServiceParts {
             backend: Backend::of_cluster(catalog, status, pods, shards, &process.background),
             pipes: None,
+            formats: None,
             channels: None,
             // Shared by all gateways, so that an iterator works with each of them.
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),

@@ -41,6 +41,10 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [create]
+  # The schemas that streams name in spec.format.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get]
   {{- if include "anabranch.objectStore" . }}
   {{- include "anabranch.readBackup" . | nindent 2 }}
   {{- end }}

@@ -1,6 +1,7 @@
 {{- /* The operator creates shard pods for the author of a DataStream or a ShardPool, so their settings need the same permissions as
        those of a function. Only what a request adds or changes is checked: a team can edit a stream whose pods someone else has
-       configured, and can apply a stored manifest again. */ -}}
+       configured, and can apply a stored manifest again. Gateways read the ConfigMap and the Secrets of a format for its author, so a
+       new or changed format needs `get` on them. */ -}}
 {{- if include "anabranch.checksPipes" . }}
 {{- $name := printf "%s-%s-shard-pods" .Release.Namespace (include "anabranch.fullname" .) }}
 {{- $here := "namespace(request.namespace)" }}
@@ -23,7 +24,7 @@ spec:
     # The operator and whoever installs the chart may create StatefulSets, and thus any pod.
     - name: configures-pods-but-may-not-create-them
       expression: >-
-        (request.resource.resource == 'shardpools' || dyn(object).?spec.?podTemplate.hasValue())
+        (request.resource.resource == 'shardpools' || dyn(object).?spec.?podTemplate.hasValue() || dyn(object).?spec.?format.hasValue())
         && !authorizer.group('apps').resource('statefulsets').{{ $here }}.check('create').allowed()
         && !authorizer.group('').resource('pods').{{ $here }}.check('create').allowed()
   variables:
@@ -46,11 +47,16 @@ spec:
     - name: {{ . }}
       expression: variables.pod.?{{ . }}.orValue([]).filter(it, !(it in variables.stored.?{{ . }}.orValue([])))
     {{- end }}
+    - name: format
+      expression: >-
+        oldObject != null && dyn(object).?spec.?format == dyn(oldObject).?spec.?format ? dyn({}) : dyn(object).?spec.?format.orValue({})
     - name: secrets
       expression: >-
         variables.volumes.map(it, string(it.?secret.secretName.orValue(''))) + variables.imagePullSecrets.map(it, string(it.name))
+        + [string(variables.format.?registry.?credentials.orValue('')), string(variables.format.?registry.?tls.?ca.?name.orValue('')),
+        string(variables.format.?registry.?tls.?clientCertificate.orValue(''))]
     - name: configMaps
-      expression: variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+      expression: variables.volumes.map(it, string(it.?configMap.name.orValue(''))) + [string(variables.format.?schemas.orValue(''))]
     {{- include "anabranch.usedObjectVariables" . | nindent 4 }}
   validations:
     - reason: Forbidden

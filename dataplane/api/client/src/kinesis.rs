@@ -101,6 +101,8 @@ impl Operation {
     pub const CHECK_RECORD: Self = Self::own("CheckRecord");
     /// Searches the records of a stream.
     pub const SEARCH_RECORDS: Self = Self::own("SearchRecords");
+    /// Returns the format of a stream's records, or a schema of its registry.
+    pub const DESCRIBE_FORMAT: Self = Self::own("DescribeFormat");
     /// Removes the records of a stream.
     pub const PURGE_STREAM: Self = Self::own("PurgeStream");
     /// Returns up to which time the records of a stream are purged.

@@ -43,6 +43,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         catalog,
         status: Arc::new(LocalStatus::default()),
         pipes: None,
+        formats: None,
         channels: None,
         subscriptions: Subscriptions::new(1),
         token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),

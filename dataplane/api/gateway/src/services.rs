@@ -10,6 +10,7 @@ use anabranch_consumers::{ConsumerLag, LagCache, PositionCache, measure};
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::GatewayReport;
+use anabranch_formats::Formats;
 use anabranch_process::{Clock, Entropy};
 use anabranch_queues::Queues;
 use anabranch_shard_api::{KeyFile, ShardClient, StateClient};
@@ -41,6 +42,8 @@ pub struct Services {
     pub status: Arc<dyn StatusSource>,
     /// The pipes of a single server. `None` in a cluster, where the admission policy has to see the author of a pipe.
     pub pipes: Option<Arc<dyn PipeCatalog>>,
+    /// The schemas of streams. `None` in a simulation, which has no `ConfigMap`s.
+    pub formats: Option<Formats>,
     /// `None` if the installation has turned channels off.
     pub channels: Option<Arc<Channels>>,
     /// The open `SubscribeToShard` streams of this process.

@@ -17,6 +17,7 @@ use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::copy_mark;
 use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
+use anabranch_formats::{Format, SchemaError};
 use anabranch_shard_api::{
     Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector,
     ShardClient,
@@ -25,18 +26,21 @@ use anabranch_wire::content::{EXPANDED_BYTES_MAX, Member, Members};
 use anabranch_wire::misrouted;
 use bytes::Bytes;
 use cursor::Place;
-use decoded::{Decoded, InDeadLetter, as_stored, decode, in_dead_letter};
+use decoded::{Decoded, InDeadLetter, as_stored, decode, in_dead_letter, with_format};
 use futures_util::future::join_all;
 use query::{Query, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::Sources;
 use crate::shapes::{FoundRecord, SearchOutput};
 
 /// How long one call searches.
 const TIME_MAX: Duration = Duration::from_millis(500);
+/// How long one call waits for schemas. It is longer than a registry gets, so that its error is reported.
+const SCHEMA_TIME_MAX: Duration = Duration::from_secs(10);
+const NO_FORMAT: &str = "the record is not JSON: for Avro, Protobuf or the header of a schema registry, set spec.format of the stream";
 /// Bytes of records in memory, over all shards.
 const BUFFER_BYTES: usize = 16 << 20;
 const BATCH_RECORDS: usize = 2_000;
@@ -111,6 +115,7 @@ struct Source<'a> {
     end_ordinal: Option<u64>,
     begun: Option<BegunRecord>,
     queue: VecDeque<QueuedRecord>,
+    has_new_records: bool,
     /// Whether everything up to the end of the shard is in the queue.
     is_at_end: bool,
     /// Records behind the queue.
@@ -149,6 +154,7 @@ impl QueuedRecord {
 struct Page {
     partition_key: Option<String>,
     query: Query,
+    format: Option<Result<Arc<Format>, SchemaError>>,
     is_raw: bool,
     is_complete: bool,
     limit: usize,
@@ -163,6 +169,7 @@ struct Page {
 pub async fn search(
     sources: Sources<'_>,
     stream: &Stream,
+    format: Option<Result<Arc<Format>, SchemaError>>,
     input: SearchInput,
 ) -> Result<SearchOutput, SearchError> {
     let limit = input.limit.unwrap_or(RECORDS_DEFAULT).clamp(1, RECORDS_MAX);
@@ -186,6 +193,7 @@ pub async fn search(
     let mut page = Page {
         partition_key: input.partition_key.filter(|key| !key.is_empty()),
         query,
+        format,
         is_raw: input.raw,
         is_complete: input.raw && input.complete,
         limit,
@@ -203,6 +211,14 @@ pub async fn search(
             page.is_complete,
         )
         .await?;
+        if let Some(Ok(format)) = &page.format {
+            // The records whose schema is late count as unreadable.
+            let _ = timeout_at(
+                page.deadline + SCHEMA_TIME_MAX,
+                fetch_schemas(format, &mut searched),
+            )
+            .await;
+        }
         merge(&mut searched, &mut page);
         page.has_begun = true;
         if page.is_full() || searched.iter().all(Source::is_finished) {
@@ -346,6 +362,18 @@ async fn fill(
     join_all(reads).await.into_iter().collect()
 }
 
+/// Fetches the schemas of the records that were read since the last call.
+async fn fetch_schemas(format: &Format, sources: &mut [Source<'_>]) {
+    for source in sources {
+        if std::mem::take(&mut source.has_new_records) {
+            for record in &source.queue {
+                // The format remembers a failure, and reports it for each record.
+                let _ = format.fetch_for(&record.data).await;
+            }
+        }
+    }
+}
+
 /// Lets each shard end before its first record that arrived at `time` or later.
 async fn end_at(
     shards: &dyn ShardClient,
@@ -463,21 +491,12 @@ impl Page {
             {
                 continue;
             }
-            let decoded = if self.is_complete {
-                Decoded {
-                    shown: part.data.clone(),
-                    ..as_stored(&part.data, &self.query)
-                }
-            } else if self.is_raw {
-                as_stored(&part.data, &self.query)
-            } else {
-                decode(&part.data, &self.query, EXPANDED_BYTES_MAX as u64)
-            };
+            let (decoded, format) = self.search_in(&part.data);
             if decoded.verdict == Verdict::Match {
                 self.response_bytes += decoded.shown.len() + key.map_or(0, <[u8]>::len);
-                self.output
-                    .records
-                    .push(shape(shard, record, &part, &decoded));
+                let mut found = shape(shard, record, &part, &decoded);
+                found.encodings.extend(format.map(str::to_owned));
+                self.output.records.push(found);
             } else if decoded.is_undecided() {
                 self.output.incomplete_records += 1;
             } else if !self.is_raw {
@@ -490,11 +509,43 @@ impl Page {
                         self.output.records.push(found);
                     }
                     InDeadLetter::Unknown => self.output.incomplete_records += 1,
+                    InDeadLetter::Missing if decoded.verdict == Verdict::Unreadable => {
+                        self.output.unreadable_records += 1;
+                        self.output
+                            .unreadable_reason
+                            .get_or_insert_with(|| NO_FORMAT.to_owned());
+                    }
                     InDeadLetter::Missing => {}
                 }
             }
         }
         None
+    }
+
+    /// Also returns the name of the format, if that has decoded `data`. Data that does not fit the format is searched as it is.
+    fn search_in(&mut self, data: &Bytes) -> (Decoded, Option<&'static str>) {
+        if self.is_raw {
+            let mut decoded = as_stored(data, &self.query);
+            if self.is_complete {
+                decoded.shown = data.clone();
+            }
+            return (decoded, None);
+        }
+        let reason = match &self.format {
+            None => return (decode(data, &self.query, EXPANDED_BYTES_MAX as u64), None),
+            Some(Ok(format)) => match with_format(data, format, &self.query) {
+                Ok(decoded) => return (decoded, Some(format.name())),
+                Err(error) => error.to_string(),
+            },
+            Some(Err(error)) => error.to_string(),
+        };
+        self.output.unreadable_reason.get_or_insert(reason);
+        let mut decoded = decode(data, &self.query, EXPANDED_BYTES_MAX as u64);
+        // A pipe would reject the record, so no filter finds it.
+        if decoded.verdict == Verdict::NoMatch || self.query.has_filter() {
+            decoded.verdict = Verdict::Unreadable;
+        }
+        (decoded, None)
     }
 }
 
@@ -537,6 +588,7 @@ impl<'a> Source<'a> {
             end_ordinal: None,
             begun: None,
             queue: VecDeque::new(),
+            has_new_records: false,
             is_at_end: false,
             unread: 0,
         }
@@ -544,6 +596,7 @@ impl<'a> Source<'a> {
 
     fn add(&mut self, batch: &ReadBatch) {
         self.from = ReadFrom::Resume(batch.next);
+        self.has_new_records = true;
         let bound = self.end_ordinal.unwrap_or(u64::MAX);
         self.is_at_end = batch.is_at_end() || batch.next.ordinal >= bound;
         let end = batch.high_watermark.next_ordinal.min(bound);

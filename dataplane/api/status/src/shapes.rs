@@ -701,6 +701,12 @@ pub struct SearchOutput {
     /// Records that expand too far to be searched to their ends, and may match.
     #[serde(default)]
     pub incomplete_records: u64,
+    /// Records that may match, but do not fit the format of the stream, or are not JSON although the search has a filter.
+    #[serde(default)]
+    pub unreadable_records: u64,
+    /// Why the first record that does not fit the format was not decoded, or else what to set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreadable_reason: Option<String>,
     /// Aggregated records that were left out, because the KPL has sent their members again after a split.
     #[serde(default)]
     pub misrouted_records: u64,
@@ -729,7 +735,7 @@ pub struct FoundRecord {
     /// The beginning of the decoded data, as base64.
     pub data: String,
     pub is_truncated: bool,
-    /// `KPL`, and `gzip`, `zlib` or `zstd`. `dead letter` if the data is that of a record inside a dead letter.
+    /// `KPL`, and `gzip`, `zlib`, `zstd` or the format of the stream, such as `Avro`. `dead letter` if the data is that of a record inside a dead letter.
     pub encodings: Vec<String>,
     /// Whether `data` has gzip or zstd that cannot be expanded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use anabranch_formats::{EncodeError, Encoder};
 use anabranch_wire::shapes::PutRecordsRequestEntry;
 use anabranch_wire::{Aggregate, Blob};
 
@@ -29,6 +30,12 @@ pub(super) enum InvalidLine {
         "the line has only the beginning of its record: `anabranch get --from SEQUENCE_NUMBER` prints all of it"
     )]
     Truncated,
+    #[error(
+        "the line has a record that was decoded with the format of its stream: add --encode, or print it with --raw; to write the JSON, use `jq` to remove its encodings"
+    )]
+    Decoded,
+    #[error(transparent)]
+    Encoding(#[from] EncodeError),
 }
 
 /// Why a line that is written may be a mistake.
@@ -78,6 +85,7 @@ impl Warning {
 #[derive(Debug)]
 pub(super) struct Entries<'a> {
     args: &'a PutArgs,
+    pub(super) encoder: Option<&'a Encoder>,
     /// Makes the keys of this process unique, so that records spread over all shards.
     salt: u128,
     count: u64,
@@ -92,6 +100,7 @@ impl<'a> Entries<'a> {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         Self {
             args,
+            encoder: None,
             salt: since.unwrap_or_default().as_nanos(),
             count: 0,
             warnings: BTreeMap::new(),
@@ -112,6 +121,7 @@ impl<'a> Entries<'a> {
             if self.args.skip_blank
                 || self.args.input == Input::Json
                 || self.args.key_field.is_some()
+                || self.args.encode
             {
                 return Ok(None);
             }
@@ -143,6 +153,9 @@ impl<'a> Entries<'a> {
                 if record.is_truncated {
                     return Err(InvalidLine::Truncated);
                 }
+                if record.is_decoded && !self.args.encode {
+                    return Err(InvalidLine::Decoded);
+                }
                 data = record.data;
                 if Aggregate::has_magic(&data) {
                     self.warn(Warning::Aggregate);
@@ -152,7 +165,7 @@ impl<'a> Entries<'a> {
             (Input::Text, Some(separator)) => take_key(&mut data, separator)?,
             (Input::Text, None) => None,
         };
-        let blob = Blob::from(data);
+        let mut blob = Blob::from(data);
         let key = match &self.args.key_field {
             Some(path) => Some(
                 key_in_field(&blob, path)
@@ -160,6 +173,12 @@ impl<'a> Entries<'a> {
             ),
             None => self.args.key.clone().or(key_in_line),
         };
+        if let Some(encoder) = self.encoder {
+            let json = blob.as_ref();
+            blob = encoder
+                .encode(json.strip_prefix(BYTE_ORDER_MARK).unwrap_or(json))?
+                .into();
+        }
         if blob.len() > DATA_BYTES_MAX {
             return Err(InvalidLine::TooLarge);
         }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use anabranch_pipes_records::Parsed;
 use anabranch_pipes_records::json::{Document, Kind, Node};
 use anabranch_pipes_records::mapping::FieldPath;
 use anabranch_wire::Blob;
@@ -14,6 +15,8 @@ pub(super) struct PrintedRecord {
     pub(super) data: Vec<u8>,
     /// Whether `data` is only the beginning of the record.
     pub(super) is_truncated: bool,
+    /// Whether `data` is the JSON that the format of a stream has made of the record.
+    pub(super) is_decoded: bool,
 }
 
 impl PrintedRecord {
@@ -39,7 +42,14 @@ impl PrintedRecord {
             None => None,
         };
         let truncation = member("isTruncated").or_else(|| member("IsTruncated"));
+        let encodings = member("encodings").or_else(|| member("Encodings"));
+        let mut encodings = encodings
+            .into_iter()
+            .flat_map(Node::elements)
+            .filter_map(Node::text);
         Some(Self {
+            is_decoded: encodings
+                .any(|name| matches!(&*name, "Avro" | "Protobuf" | "Glue" | "Confluent")),
             partition_key,
             data,
             is_truncated: truncation.is_some_and(|value| value.kind() == Kind::True),
@@ -75,7 +85,7 @@ pub(super) enum NoKey {
 pub(super) fn key_in_field(data: &Blob, path: &str) -> Result<String, NoKey> {
     let content = Expander::new(EXPANDED_BYTES_MAX).content(&data.0);
     let document = Document::parse(content.data).map_err(|_| NoKey::NotJson)?;
-    match FieldPath::new(path).find(document.root()) {
+    match FieldPath::new(path).find(document.root(), &Parsed::default()) {
         Some(value) => as_key(value).ok_or(NoKey::Unusable),
         None if document.root().kind() == Kind::List => Err(NoKey::List),
         None => Err(NoKey::Missing),

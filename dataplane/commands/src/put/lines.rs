@@ -16,14 +16,6 @@ pub(super) fn has_utf16_mark(line: &[u8]) -> bool {
     matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Line {
-    /// The line without its ending.
-    pub(super) text: Vec<u8>,
-    /// How much of the input the line has taken.
-    pub(super) input_bytes: usize,
-}
-
 pub(super) struct Lines<R> {
     input: R,
     /// The part of the next line that has been read.
@@ -46,10 +38,10 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
         Self { bytes_max, ..self }
     }
 
-    /// Reads the next line. A line longer than the limit is cut off above that length, so the caller must reject it and stop.
+    /// Reads the next line, without its ending. A line longer than the limit is cut off above that length, so the caller must reject it and stop.
     ///
     /// Cancellation-safe: the next call continues the line.
-    pub(super) async fn next(&mut self) -> io::Result<Option<Line>> {
+    pub(super) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         if !self.partial.ends_with(b"\n") {
             let room = (self.bytes_max + 1).saturating_sub(self.partial.len());
             let mut limited = (&mut self.input).take(room as u64);
@@ -63,7 +55,6 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
         }
 
         let mut line = std::mem::take(&mut self.partial);
-        let input_bytes = line.len();
         if std::mem::take(&mut self.is_at_start) && line.starts_with(BYTE_ORDER_MARK) {
             line.drain(..BYTE_ORDER_MARK.len());
         }
@@ -73,10 +64,7 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
         if line.pop_if(|last| *last == b'\n').is_some() {
             line.pop_if(|last| *last == b'\r');
         }
-        Ok(Some(Line {
-            text: line,
-            input_bytes,
-        }))
+        Ok(Some(line))
     }
 
     /// Whether the first line ends within a character of UTF-16. Binary data can start with the same mark, so this also requires a
@@ -100,7 +88,7 @@ mod tests {
         let mut lines = Lines::new(input);
         let mut found = Vec::new();
         while let Some(line) = lines.next().await? {
-            found.push(line.text);
+            found.push(line);
         }
         Ok(found)
     }
@@ -119,20 +107,14 @@ mod tests {
         producer.write_all(b"last").await.expect("room");
         assert!(lines.next().now_or_never().is_none());
         drop(producer);
-        assert_eq!(
-            lines.next().await.expect("read"),
-            Some(Line {
-                text: b"last".to_vec(),
-                input_bytes: 4
-            })
-        );
+        assert_eq!(lines.next().await.expect("read"), Some(b"last".to_vec()));
         assert_eq!(lines.next().await.expect("read"), None);
     }
 
     #[tokio::test]
     async fn an_endless_line_is_read_only_to_the_limit() {
         let mut lines = Lines::new(BufReader::new(tokio::io::repeat(b'x')));
-        let line = lines.next().await.expect("read").expect("a line").text;
+        let line = lines.next().await.expect("read").expect("a line");
         assert_eq!(line.len(), INPUT_BYTES_MAX + 1);
     }
 

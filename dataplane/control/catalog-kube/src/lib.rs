@@ -32,6 +32,7 @@ mod kind;
 mod known_names;
 mod lineage;
 mod merge_patch;
+mod named_objects;
 mod object_name;
 mod objects;
 mod operator;
@@ -72,6 +73,7 @@ pub use connect::connect;
 pub use error_text::with_causes;
 pub use issuer_keys::issuer_keys;
 pub use kube::Client;
+pub use named_objects::NamedObjects;
 pub use operator::{
     Archives, Archiving, Assignment, HEALTH_WRITES_MAX, Health, Import, KnownQueue,
     OperatorCatalog, QueueAcceptance, QueueObject, Queues, Readiness, Recovery, Replicas, Reshards,

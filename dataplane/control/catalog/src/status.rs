@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_crds::data_stream::SizeLimit;
+use anabranch_crds::data_stream::{RecordFormat, SizeLimit};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{StreamName, StreamUid};
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::BackupReport;
 use crate::autoscaler::ScalingReport;
 use crate::manifests::api::ObjectName;
-use crate::manifests::{FileObjects, Origin};
+use crate::manifests::{FileObjects, Origin, StreamSettings};
 
 /// What `anabranch status` and the console show beyond the snapshot. Gateways also read it before they accept a put or
 /// complete a handover.
@@ -50,6 +50,11 @@ pub trait StatusSource: Send + Sync + 'static {
 
     /// The maximum size of `stream`. Every put calls this.
     fn size_limit(&self, stream: &Stream) -> Option<SizeLimit>;
+
+    /// What the records of `stream` are, if its manifest says so.
+    fn format(&self, stream: &Stream) -> Option<RecordFormat> {
+        StreamSettings::stored(stream).format
+    }
 
     /// Why the manifest of the stream is not applied, if the operator has rejected it.
     fn rejection(&self, stream: &Stream) -> Option<String>;
@@ -137,6 +142,10 @@ impl StatusSource for LocalStatus {
 
     fn size_limit(&self, stream: &Stream) -> Option<SizeLimit> {
         self.files.load().size_limit(stream)
+    }
+
+    fn format(&self, stream: &Stream) -> Option<RecordFormat> {
+        self.files.load().settings(stream).format
     }
 
     /// A single server does not start with an invalid manifest.

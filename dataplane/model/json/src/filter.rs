@@ -55,6 +55,15 @@ impl Filter {
         self.patterns.is_empty()
     }
 
+    /// The outermost fields of the data that the patterns test.
+    pub fn field_names(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for pattern in &self.patterns {
+            pattern.add_names(1, &mut names);
+        }
+        names
+    }
+
     /// Parses the data of a record, and tests it.
     pub fn evaluate(&self, data: &[u8]) -> FilterVerdict {
         let without_mark = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);

@@ -35,9 +35,11 @@ use crate::mirror::own_stream::check_elsewhere;
 use crate::mirror::settings::{Settings, differences};
 use crate::model::assignment::parse_start;
 use crate::model::intake::{Decoded, Intake};
+use crate::run::format::format_for;
 use crate::state::pipe_state::PipeState;
 use crate::state::stored::{StoredPosition, input_key};
 use crate::wiring::outputs::{open_target, open_transform};
+use crate::wiring::services::RealServices;
 
 /// How long the function of a transformation may take to start.
 const FUNCTION_START_TIMEOUT: Duration = Duration::from_mins(15);
@@ -138,7 +140,9 @@ async fn preview_with_secrets(
         columns: format!("{COLUMNS}{}", pipe.name),
         is_denied: AtomicBool::new(false),
     });
-    let target = open_target(configured, environment, states.clone())
+    let format = format_for(&RealServices::new(Arc::clone(environment)), pipe).await;
+    let known = format.clone().unwrap_or_default();
+    let target = open_target(configured, environment, states.clone(), known.as_deref())
         .await
         .map_err(|error| error.to_string())?;
     let mut warnings = check_destinations(configured, environment, declared_streams).await?;
@@ -157,7 +161,7 @@ async fn preview_with_secrets(
     }
 
     let preview = PipePreview {
-        intake: Intake::new(pipe, target.capabilities().unit)?,
+        intake: Intake::new(pipe, target.capabilities().unit, format?)?,
         target,
         transform: open_transform(configured, environment),
         calls_function: matches!(pipe.target, Spec::Function(_)),
@@ -415,6 +419,9 @@ impl PipePreview {
         };
 
         let data = record.data.clone();
+        if let Err(error) = self.intake.fetch_schemas(&data).await {
+            return Err(format!("the pipe would wait at record {number}: {error}"));
+        }
         let mut found = Vec::new();
         let mut skipped = Vec::new();
         let note = |document, verdict| skipped.push((document, verdict));

@@ -26,6 +26,8 @@ pub(crate) enum Stop {
     Superseded,
     /// The stream was purged, so the pipe has to drop the records that it has read.
     Purged,
+    /// The stream has another format, so the pipe has to decode the records again.
+    NewFormat,
     /// The text says what to do.
     Problem(String),
 }

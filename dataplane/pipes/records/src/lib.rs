@@ -26,7 +26,8 @@ pub use batch::{Batch, Origin, PlannedFiles, RunKind, Source};
 pub use decode::Decoder;
 pub use delivery_error::{DeliveryError, RejectedRecord, Rejection, shorten};
 pub use record::{
-    Checkpoint, Ends, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord, is_blank,
+    CHANGE_FIELD, Checkpoint, Ends, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord,
+    is_blank,
 };
 pub use record_error::{ChangeError, RecordError, ValueProblem};
 pub use target::{

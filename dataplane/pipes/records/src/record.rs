@@ -13,11 +13,15 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use anabranch_formats::FieldType;
 use anabranch_wire::shapes::Record;
 use anabranch_wire::{Blob, Text, Timestamp};
 use serde_with::{DeserializeFromStr, SerializeDisplay};
 
 pub use self::parsed::{Parsed, is_blank};
+
+/// The field with the `event`, the `time` and the `table` of a change, in a row that was made of an item of `DynamoDB`.
+pub const CHANGE_FIELD: &str = "__change";
 
 /// What is delivered, filtered or dead-lettered as one: a record, a member of a KPL aggregate, or a document in either.
 #[derive(Clone, Debug, Default)]
@@ -58,6 +62,10 @@ pub struct UserRecord {
     pub is_filtered: bool,
     /// Whether the stream stores the record encrypted.
     pub is_encrypted: bool,
+    /// Whether the decoder has written the binary values of the document in Base64.
+    pub has_base64: bool,
+    /// The type of the document, if it was decoded with a schema.
+    pub kind: Option<Arc<FieldType>>,
     /// What `Target::check` made of the data, so that it is parsed once.
     pub prepared: Option<Prepared>,
     /// The structure of `data`, once it has been read as JSON. Reset this field when you change `data`.
@@ -104,6 +112,8 @@ impl UserRecord {
             is_transformed: false,
             is_filtered: false,
             is_encrypted: record.encryption_type.as_deref() == Some("KMS"),
+            has_base64: false,
+            kind: None,
             prepared: None,
             parsed: Parsed::default(),
         }

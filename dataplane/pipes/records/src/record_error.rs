@@ -2,6 +2,8 @@
 
 mod change;
 
+use anabranch_formats::DecodeError;
+
 pub use self::change::{ChangeError, ValueProblem};
 use crate::json::JsonError;
 
@@ -17,10 +19,14 @@ pub enum RecordError {
     NotObject,
     #[error("the record starts like gzip, but cannot be decompressed: {0}")]
     Gzip(String),
-    #[error("the record does not have the header of AWS Glue Schema Registry")]
-    NotGlue,
-    #[error("the header of the record says zlib, but it cannot be decompressed: {0}")]
-    Zlib(String),
+    #[error(transparent)]
+    Format(#[from] DecodeError),
+    #[error("the record is not a change record of DynamoDB: {0}")]
+    NotDynamoDb(&'static str),
+    #[error(
+        "the filter passes only some values of the container file, and the target takes it whole"
+    )]
+    PartlyFiltered,
     #[error("the record is not JSON")]
     InvalidJson,
     #[error("the filter cannot tell whether the record matches, because it is not JSON")]

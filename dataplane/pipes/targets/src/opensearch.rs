@@ -402,7 +402,7 @@ fn key(record: &UserRecord, paths: &[FieldPath]) -> Result<String, RecordError> 
     let root = record.object()?;
     let values = paths.iter().map(|path| {
         let value = path
-            .find(root)
+            .find(root, &record.parsed)
             .and_then(|node| match node.kind() {
                 Kind::String => node.text(),
                 Kind::Number => Some(number_key(node.raw())),

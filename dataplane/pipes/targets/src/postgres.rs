@@ -5,6 +5,7 @@
 //! records, and a database that has lost transactions is noticed. A database loses its last transactions first, so a shard
 //! whose row is there has all that came before. The first transaction of a shard has no such row, and checks all others.
 
+mod change_times;
 mod columns;
 mod errors;
 mod event_fields;
@@ -359,6 +360,14 @@ impl PostgresTarget {
     ) -> Result<(), DeliveryError> {
         let begun = client.batch_execute(BEGIN).await;
         begun.map_err(|error| postgres_failure(&error))?;
+        if transaction.table.takes_items {
+            // Within the transaction, so that a preview leaves no table behind.
+            let found = client.query_typed(change_times::EXISTS, &[]).await;
+            if found.map_err(|error| postgres_failure(&error))?.is_empty() {
+                let created = client.batch_execute(change_times::CREATE).await;
+                created.map_err(|error| postgres_failure(&error))?;
+            }
+        }
         match transaction.end {
             Some(end) => self.move_position(client, transaction.shard_key, end).await,
             None => Ok(()),

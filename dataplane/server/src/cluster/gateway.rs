@@ -345,6 +345,10 @@ async fn services(
             tasks,
         ),
         pipes: None,
+        formats: Some(gateways::formats_of_cluster(
+            client,
+            &options.cluster.namespace,
+        )),
         channels: options.channels.then(|| channels(options, client, tasks)),
         token_key,
         keys,

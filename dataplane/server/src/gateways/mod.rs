@@ -2,6 +2,7 @@
 //! all start here. They differ in their [`Backend`].
 
 mod authentication;
+mod formats;
 mod front_end;
 mod series_gc;
 
@@ -12,6 +13,7 @@ use anabranch_catalog::pipes::PipeCatalog;
 use anabranch_catalog::{Catalog, HandoverCatalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::{LagCache, PositionCache};
+use anabranch_formats::Formats;
 use anabranch_gateway::{
     CallRates, FailedPuts, InvocationIds, LongCalls, Metrics, ResponseBudget, RoutineChanges,
     Services, Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
@@ -26,6 +28,7 @@ use anabranch_shard_api::{
 use prometheus::Registry;
 
 pub(crate) use authentication::{authenticator, web_identity};
+pub(crate) use formats::{formats_of_cluster, formats_of_server};
 pub(crate) use front_end::{admin_port, console, gateway, watch_certificate};
 
 use crate::process::Process;
@@ -71,6 +74,7 @@ impl Backend {
 pub struct ServiceParts {
     pub backend: Backend,
     pub pipes: Option<Arc<dyn PipeCatalog>>,
+    pub formats: Option<Formats>,
     pub channels: Option<Arc<Channels>>,
     pub token_key: Arc<TokenKeys>,
     pub keys: Arc<KeyFile>,
@@ -101,6 +105,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         states: backend.states,
         queues,
         pipes: parts.pipes,
+        formats: parts.formats,
         channels: parts.channels,
         token_key: parts.token_key,
         keys: parts.keys,

@@ -1,14 +1,15 @@
 //! Builds the components of a single server from its options. Opens files but starts no tasks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anabranch_catalog::pipes::LocalPipeCatalog;
-use anabranch_catalog::{Catalog as _, LocalCatalog, LocalStatus, SizeMonitor};
+use anabranch_catalog::{Catalog as _, LocalCatalog, LocalStatus, SizeMonitor, StatusSource as _};
 use anabranch_channels::Channels;
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::Manifests;
 use anabranch_domain::InitialState;
-use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::catalog::{Snapshot, StreamStatus};
 use anabranch_gateway::Services;
 use anabranch_pipes::ConfiguredPipe;
 use anabranch_process::{Clock, Entropy, SystemClock, SystemEntropy};
@@ -49,6 +50,22 @@ pub(super) struct Machine {
     pub(super) store: Arc<dyn Store>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) entropy: Arc<dyn Entropy>,
+}
+
+/// Returns the keys of the Secrets and `ConfigMap`s that the formats of streams name.
+fn objects_of_streams(
+    catalog: Arc<LocalCatalog>,
+    status: Arc<LocalStatus>,
+) -> impl Fn() -> BTreeSet<String> {
+    move || {
+        let snapshot = catalog.snapshot();
+        let streams = snapshot
+            .streams
+            .values()
+            .filter(|it| it.status != StreamStatus::Deleting);
+        let formats = streams.filter_map(|stream| status.format(stream));
+        formats.flat_map(|format| format.object_keys()).collect()
+    }
 }
 
 /// Opens the data directory and builds all components.
@@ -157,24 +174,26 @@ pub(super) async fn assemble_on(
     keeper.resume(&shards.registry, &stored, None).await;
     shards.recall_faults(&stored).await?;
 
-    let first_port = storage.runtime_api.port();
+    let catalog = Arc::new(catalog);
+    let status = Arc::new(LocalStatus::default());
+    let of_streams = objects_of_streams(Arc::clone(&catalog), Arc::clone(&status));
     let pipes = LocalPipeCatalog::open(
         Arc::clone(&store),
         Arc::clone(&entropy),
-        first_port,
+        storage.runtime_api.port(),
         ConfiguredPipe::check,
     )
-    .map(Arc::new)
+    .map(|pipes| Arc::new(pipes.keeping(Arc::new(of_streams))))
     .context("read the pipes")?;
-    let status = Arc::new(LocalStatus::default());
     let service_parts = ServiceParts {
         backend: Backend {
-            catalog: Arc::new(catalog),
+            catalog,
             status: Arc::clone(&status) as _,
             shards: Arc::clone(&shards.served) as _,
             states: Arc::clone(&shards.states) as _,
         },
         pipes: Some(Arc::clone(&pipes) as _),
+        formats: Some(gateways::formats_of_server(Arc::clone(&pipes))),
         channels: Some(Channels::new(
             Arc::clone(&pipes) as _,
             options.limits.channel_freshness_min,

@@ -8,6 +8,7 @@ mod consumers;
 mod dead_letters;
 mod entries;
 mod failover;
+mod format;
 mod manifests;
 mod pipe_catalog;
 mod pipe_write;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 
 use anabranch_access::Caller;
 use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_formats::api::DescribeFormatInput;
 use anabranch_pipe_api::check_record::CheckRecordInput;
 use anabranch_pipe_api::dead_letters::{
     DescribeReplayInput, HandleDeadLettersInput, ListDeadLettersInput,
@@ -125,6 +127,14 @@ operations! {
         input: ManifestRequest::parse_delete(body),
         needs: input.declare(access, call.name),
         run: input.run(services, access).await,
+    }
+    DescribeFormat: Reads {
+        input: parse::<DescribeFormatInput>(body),
+        needs: {
+            let action = if input.is_producer { Action::PutRecords } else { Action::GetRecords };
+            call.on_stream(Audit::Never, action, &input.stream_name)
+        },
+        run: output(&format::describe(services, &input).await?),
     }
     DescribePositions: Reads {
         input: parse::<DescribePositionsInput>(body),

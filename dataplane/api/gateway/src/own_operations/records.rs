@@ -4,8 +4,8 @@ use anabranch_status::shapes::SearchOutput;
 use anabranch_status::{SearchError, SearchInput};
 use anabranch_wire::{ApiError, ErrorKind};
 
-use super::find_stream;
 use super::status::sources;
+use super::{find_stream, format};
 use crate::access::Access;
 use crate::request::errors::invalid_argument;
 use crate::services::Services;
@@ -18,7 +18,12 @@ pub(super) async fn search(
     let snapshot = services.snapshot();
     let stream = find_stream(&snapshot, &input.stream_name)?;
     let sources = sources(services, access, &snapshot, services.now());
-    let found = anabranch_status::search(sources, stream, input).await;
+    let format = if input.raw {
+        None
+    } else {
+        format::of_stream(services, stream).await
+    };
+    let found = anabranch_status::search(sources, stream, format, input).await;
     found.map_err(|error| match error {
         SearchError::Invalid(text) => invalid_argument(text),
         SearchError::Read(error) => {

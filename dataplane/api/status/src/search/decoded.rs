@@ -4,6 +4,7 @@
 
 use std::io::Read;
 
+use anabranch_formats::{DecodeError, Format};
 use anabranch_pipe_api::failure_record::{is_fragment, original_data};
 use anabranch_wire::content::{Compression, EXCERPT_BYTES_MAX, EXPANDED_BYTES_MAX, Excerpt};
 use bytes::Bytes;
@@ -41,6 +42,29 @@ pub(super) fn decode(data: &Bytes, query: &Query, bytes_max: u64) -> Decoded {
         is_damaged: compression.is_distinctive(),
         ..as_stored(data, query)
     })
+}
+
+/// Searches the JSON that `format` makes of `data`. The values of a container file are lines.
+pub(super) fn with_format(
+    data: &Bytes,
+    format: &Format,
+    query: &Query,
+) -> Result<Decoded, DecodeError> {
+    let search = |fields| -> Result<Decoded, DecodeError> {
+        let documents = format.decode_fields(data, fields)?.documents;
+        Ok(match &documents[..] {
+            [only] => as_stored(only, query),
+            all => as_stored(&all.join(&b'\n').into(), query),
+        })
+    };
+    // Most records do not match, and a few of their fields show that.
+    match search(query.fields.as_deref())? {
+        decoded if query.fields.is_some() && decoded.verdict == Verdict::Match => Ok(Decoded {
+            verdict: Verdict::Match,
+            ..search(None)?
+        }),
+        decoded => Ok(decoded),
+    }
 }
 
 /// Searches `data` for `query` without decompressing it.

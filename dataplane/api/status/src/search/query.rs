@@ -26,6 +26,8 @@ pub(super) struct Query {
     filter: Filter,
     /// How much of the content the filter reads.
     pub(super) filtered_bytes: usize,
+    /// The outermost fields that decide whether a document matches. `None` if any field may.
+    pub(super) fields: Option<Vec<String>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub(super) enum Verdict {
     NoMatch,
     /// The part that the filter has not read may match.
     Unknown,
+    /// The filter cannot tell, because the content is not JSON.
+    Unreadable,
 }
 
 impl Query {
@@ -58,16 +62,22 @@ impl Query {
         } else {
             text.to_owned()
         };
+        let filter = Filter::parse(&patterns)?;
         Ok(Self {
+            fields: Some(filter.field_names()).filter(|names| text.is_empty() && !names.is_empty()),
             text: Finder::new(&needle).into_owned(),
             ignores_case: input.ignore_case,
             is_raw: input.raw,
-            filter: Filter::parse(&patterns)?,
+            filter,
             filtered_bytes: FILTER_COST_MAX
                 .checked_div(bytes)
                 .unwrap_or(0)
                 .min(FILTERED_BYTES_MAX),
         })
+    }
+
+    pub(super) fn has_filter(&self) -> bool {
+        !self.filter.is_empty()
     }
 
     pub(super) fn matches_everything(&self) -> bool {
@@ -116,7 +126,7 @@ impl Query {
     }
 
     /// Whether one of the JSON documents that follow each other in `content` matches.
-    fn passes_filter(&self, content: &[u8]) -> bool {
+    fn apply_filter(&self, content: &[u8]) -> Verdict {
         let mut rest = content
             .strip_prefix("\u{feff}".as_bytes())
             .unwrap_or(content);
@@ -125,13 +135,17 @@ impl Query {
             rest = &rest[length..];
             // A line of a log can begin with a number, which does not make it JSON.
             if document.kind() != Kind::Object && !rest.is_empty() {
-                return false;
+                return Verdict::Unreadable;
             }
             if self.filter.matches_json(document) {
-                return true;
+                return Verdict::Match;
             }
         }
-        false
+        if rest.trim_ascii().is_empty() {
+            Verdict::NoMatch
+        } else {
+            Verdict::Unreadable
+        }
     }
 }
 
@@ -177,13 +191,16 @@ impl Scan<'_> {
         let query = self.query;
         let filtered = &beginning[..beginning.len().min(query.filtered_bytes)];
         if !self.has_text {
-            Verdict::NoMatch
-        } else if query.filter.is_empty() || query.passes_filter(filtered) {
-            Verdict::Match
-        } else if (filtered.len() as u64) < size {
-            Verdict::Unknown
-        } else {
-            Verdict::NoMatch
+            return Verdict::NoMatch;
+        }
+        if query.filter.is_empty() {
+            return Verdict::Match;
+        }
+        match query.apply_filter(filtered) {
+            Verdict::NoMatch | Verdict::Unreadable if (filtered.len() as u64) < size => {
+                Verdict::Unknown
+            }
+            verdict => verdict,
         }
     }
 }
@@ -240,7 +257,7 @@ mod tests {
             (r#"{"id":1} {"id":9007199254740993}"#, Verdict::Match),
             (r#"{"id":9007199254740992}"#, Verdict::NoMatch),
             ("{}", Verdict::Match),
-            ("404 not found", Verdict::NoMatch),
+            ("404 not found", Verdict::Unreadable),
             (long.as_str(), Verdict::Unknown),
         ] {
             assert_eq!(query.judge(content.as_bytes()), expected, "{content:.40}");

@@ -18,7 +18,7 @@ pub(super) fn origin(view: &View, defaults: &NewStreamDefaults, object: &ObjectN
         Kind::DataStream => Some(of_stream(view, defaults, name)),
         Kind::StreamConsumer => of_consumer(view, name),
         Kind::Queue => of_queue(view, name),
-        Kind::Secret | Kind::Pipe => None,
+        Kind::ConfigMap | Kind::Secret | Kind::Pipe => None,
     };
     found.unwrap_or_default()
 }

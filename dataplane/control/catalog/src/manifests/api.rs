@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use anabranch_crds::data_stream::RecordFormat;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -15,6 +16,7 @@ pub enum Kind {
     DataStream,
     StreamConsumer,
     Queue,
+    ConfigMap,
     Secret,
     Pipe,
 }
@@ -33,13 +35,14 @@ impl FromStr for Kind {
             "DataStream" => Ok(Self::DataStream),
             "StreamConsumer" => Ok(Self::StreamConsumer),
             "Queue" => Ok(Self::Queue),
+            "ConfigMap" => Ok(Self::ConfigMap),
             "Secret" => Ok(Self::Secret),
             "Pipe" => Ok(Self::Pipe),
             "ShardPool" | "Reshard" | "Shard" => Err(format!(
                 "only a cluster has the kind {kind}: use `kubectl apply` or `kubectl delete`"
             )),
             _ => Err(format!(
-                "the kind {kind:?} is not DataStream, StreamConsumer, Queue, Pipe or Secret"
+                "the kind {kind:?} is not DataStream, StreamConsumer, Queue, Pipe, Secret or ConfigMap"
             )),
         }
     }
@@ -60,6 +63,14 @@ impl ObjectName {
         Self { kind, name }
     }
 
+    /// The key of a Secret or a `ConfigMap` among [`anabranch_crds::Secrets`].
+    pub fn key(&self) -> String {
+        match self.kind {
+            Kind::ConfigMap => RecordFormat::config_map_key(&self.name),
+            _ => self.name.clone(),
+        }
+    }
+
     /// The object that `manifest` describes.
     pub fn of(manifest: &Value) -> Result<Self, String> {
         let kind: Kind = manifest["kind"].as_str().unwrap_or_default().parse()?;
@@ -67,7 +78,7 @@ impl ObjectName {
             Kind::DataStream => name_in(manifest, "spec", "streamName")?,
             Kind::StreamConsumer => name_in(manifest, "spec", "consumerName")?,
             Kind::Queue => name_in(manifest, "spec", "queueName")?,
-            Kind::Secret | Kind::Pipe => None,
+            Kind::ConfigMap | Kind::Secret | Kind::Pipe => None,
         };
         let name = api_name
             .or(name_in(manifest, "metadata", "name")?)

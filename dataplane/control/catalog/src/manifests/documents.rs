@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_access::ResourcePolicy;
-use anabranch_crds::data_stream::DeletionPolicy;
+use anabranch_crds::data_stream::{DeletionPolicy, RecordFormat};
 use anabranch_crds::manifest::ObjectParser;
 use anabranch_crds::{
     DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets, StreamConsumer,
@@ -101,6 +101,7 @@ impl Documents {
             _ => resolve(manifest["spec"]["stream"].as_str().unwrap_or_default()),
         };
         let spec = match name.kind {
+            Kind::ConfigMap => return parser.add_config_map(manifest).map(|()| name),
             Kind::Secret => return parser.add_secret(manifest).map(|()| name),
             Kind::Pipe => {
                 let pipe: Pipe = parser.parse(manifest)?;
@@ -155,6 +156,14 @@ impl Documents {
 }
 
 impl Document {
+    /// The format that the manifest of a stream has.
+    pub fn format(&self) -> Option<&RecordFormat> {
+        match &self.spec {
+            Spec::Stream(desired) => desired.format.as_ref(),
+            Spec::Consumer { .. } | Spec::Queue(_) => None,
+        }
+    }
+
     /// Validates the tags, the policy and the encryption key of a stream.
     pub fn check(&self, keys: &KeyFile) -> Result<(), String> {
         match &self.spec {

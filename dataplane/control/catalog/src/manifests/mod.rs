@@ -20,7 +20,7 @@ pub mod spec;
 #[cfg(test)]
 mod plan_test;
 
-pub use anabranch_crds::data_stream::{SizeLimit, WhenFull};
+pub use anabranch_crds::data_stream::{RecordFormat, SizeLimit, WhenFull};
 pub use apply::{Applier, ApplyError, apply};
 pub use documents::{Document, Documents};
 pub use origin::{FileObjects, MANIFEST_DIRECTORY, Origin, PLACEMENT_FIELDS, owning_tool};

@@ -123,6 +123,7 @@ pub(crate) fn changes(
         durability: _,
         local_retention: _,
         size_limit: _,
+        format: _,
         deletion_policy: _,
         // Only the operator reads this.
         replication_factor: _,

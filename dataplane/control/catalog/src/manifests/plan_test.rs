@@ -136,6 +136,7 @@ fn every_setting() -> Value {
         "whenFull": "DropOldest",
         "localRetention": "90m",
         "maxRecordSize": "4Mi",
+        "format": { "type": "Avro", "framing": "Glue", "schemas": "orders" },
         "shardLimits": { "readCallsPerSecond": "Unlimited" },
         "warmThroughputMiBps": 2,
         "recordDistribution": "Auto",

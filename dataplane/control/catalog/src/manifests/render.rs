@@ -45,6 +45,7 @@ pub fn stream(stream: &Stream, origin: &Origin) -> Value {
         "behavior": {},
         "dryRun": false,
     });
+    defaults["format"] = json!({ "framing": "None" });
     let spec = without_defaults(&spec, &defaults);
     let mut manifest = manifest(Kind::DataStream, stream.name.as_str(), origin, &spec);
     // On a single server, only a stated policy retains the records of a new stream.

@@ -1,6 +1,6 @@
 //! The settings of a stream that the Kinesis API lacks. The catalog stores them in [`Stream::manifest_settings`].
 
-use anabranch_crds::data_stream::{Autoscaling, Durability, ShardLimits, SizeLimit};
+use anabranch_crds::data_stream::{Autoscaling, Durability, RecordFormat, ShardLimits, SizeLimit};
 use anabranch_crds::{DataStream, DesiredStream, quantity};
 use anabranch_domain::catalog::Stream;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,8 @@ pub struct StreamSettings {
     pub local_retention_secs: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size_limit: Option<SizeLimit>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<RecordFormat>,
     /// Whether a manifest has set `deletionPolicy: Retain` on a single server. A cluster has that in the stream's placement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_retained: bool,
@@ -31,6 +33,7 @@ impl StreamSettings {
             durability: desired.durability,
             local_retention_secs: desired.local_retention.map(|it| it.as_secs()),
             size_limit: desired.size_limit,
+            format: desired.format.clone(),
             is_retained: false,
         }
     }
@@ -46,6 +49,7 @@ impl StreamSettings {
             durability: spec.durability,
             local_retention_secs: local_retention.map(|it| it.as_secs()),
             size_limit: spec.size_limit(),
+            format: spec.format.clone(),
             is_retained: false,
         }
     }
@@ -91,11 +95,14 @@ impl StreamSettings {
             shard_limits,
             durability,
             local_retention_secs,
+            ref format,
         } = *self;
         let changed = [
             (shard_limits != wanted.shard_limits).then_some("shardLimits"),
             (durability != wanted.durability).then_some("durability"),
             (local_retention_secs != wanted.local_retention_secs).then_some("localRetention"),
+            // A format makes the server read Secrets, and connect to a registry.
+            (*format != wanted.format).then_some("format"),
         ];
         changed.into_iter().flatten().next()
     }

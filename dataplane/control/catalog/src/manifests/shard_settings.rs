@@ -29,6 +29,7 @@ impl ShardSettings {
             is_autoscaling_paused: _,
             is_retained: _,
             size_limit: _,
+            format: _,
             shard_limits,
             durability,
             local_retention_secs,
@@ -75,6 +76,7 @@ pub async fn apply_shard_settings(
                 autoscaling: None,
                 is_retained: false,
                 size_limit: None,
+                format: None,
                 ..files.settings(stream)
             };
             if own != StreamSettings::default() {

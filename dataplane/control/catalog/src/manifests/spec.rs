@@ -22,6 +22,7 @@ pub fn of_stream(stream: &Stream) -> DataStreamSpec {
         },
         retention: Some(format!("{}h", stream.retention_hours)),
         max_record_size: format!("{}Ki", stream.max_record_size_kib),
+        format: settings.format,
         warm_throughput_mibps: stream.warm_throughput_mibps,
         record_distribution: match stream.record_distribution {
             RecordDistribution::UserPartitionKey => {

@@ -2,7 +2,7 @@
 //!
 //! Changes run one at a time. Invariant: a change is durable as a whole before anybody sees it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -47,7 +47,11 @@ pub struct LocalPipeCatalog {
     /// The lowest port for the Runtime API of an applied pipe. `None` if the system chooses the ports.
     first_port: Option<u16>,
     check: PipeCheck,
+    of_streams: StreamObjects,
 }
+
+/// Returns the keys of the Secrets and `ConfigMap`s that streams name.
+type StreamObjects = Arc<dyn Fn() -> BTreeSet<String> + Send + Sync>;
 
 struct State {
     store: Arc<dyn Store>,
@@ -90,7 +94,21 @@ impl LocalPipeCatalog {
             first_port: (runtime_api_port > 0)
                 .then(|| runtime_api_port.saturating_add(APPLIED_PORTS_OFFSET)),
             check,
+            of_streams: Arc::new(BTreeSet::new),
         })
+    }
+
+    /// Also stores the Secrets and `ConfigMap`s whose keys `of_streams` returns.
+    #[must_use]
+    pub fn keeping(self, of_streams: StreamObjects) -> Self {
+        Self { of_streams, ..self }
+    }
+
+    /// The entries of a Secret or a `ConfigMap`.
+    pub fn entries(&self, key: &str) -> Option<BTreeMap<String, String>> {
+        let objects = self.newest();
+        let applied = || objects.secrets.get(key)?.as_ref().ok();
+        objects.file_secrets.get(key).or_else(applied).cloned()
     }
 
     /// Adds the pipes and Secrets of `--manifests`, which are not stored and cannot be changed.
@@ -184,10 +202,12 @@ impl LocalPipeCatalog {
         change: impl FnOnce(&mut Objects) -> Result<T, PipeCatalogError> + Send + 'static,
     ) -> Answer<'_, T> {
         let state = Arc::clone(&self.state);
+        let of_streams = Arc::clone(&self.of_streams);
         let task = tokio::spawn(async move {
             let _guard = state.change_lock.lock().await;
             let before = Arc::clone(&state.newest.borrow());
             let mut after = Objects::clone(&before);
+            after.of_streams = of_streams();
             let output = change(&mut after)?;
             let set = write_set(&before, &after);
             if !set.is_empty() {
@@ -228,6 +248,7 @@ impl PipeCatalog for LocalPipeCatalog {
             first_port: self.first_port,
         };
         let mut objects = Objects::clone(&self.newest());
+        objects.of_streams = (self.of_streams)();
         let applied = objects.apply(pipes, secrets, &context)?;
         Ok(Preview {
             applied,
@@ -265,7 +286,7 @@ impl super::ChannelStore for LocalPipeCatalog {
     }
 
     fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>> {
-        Box::pin(async move { Ok(self.newest().all_secrets().remove(&name)) })
+        Box::pin(async move { Ok(self.entries(&name)) })
     }
 
     fn create(&self, pipe: Pipe) -> Answer<'_, bool> {

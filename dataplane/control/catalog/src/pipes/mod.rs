@@ -119,7 +119,7 @@ impl PipeObject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Applied {
-    /// `pipe` or `secret`.
+    /// `pipe`, `secret` or `configmap`.
     pub kind: String,
     pub name: String,
     pub outcome: ApplyOutcome,
@@ -132,7 +132,7 @@ pub enum ApplyOutcome {
     Created,
     Changed,
     Unchanged,
-    /// No pipe names the Secret, so it is not stored.
+    /// No pipe or stream names the Secret or the `ConfigMap`, so it is not stored.
     Unused,
 }
 

@@ -1,10 +1,12 @@
 //! The pipes and Secrets of a single server, and the rules for changing them. Pure.
 //!
-//! **Invariants:** a name is either in the files of `--manifests` or applied. A Secret is stored while an applied pipe names it.
+//! **Invariants:** a name is either in the files of `--manifests` or applied. A Secret is stored while an applied pipe or a stream
+//! names it. So is a `ConfigMap`, which is among the Secrets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anabranch_crds::data_stream::RecordFormat;
 use anabranch_crds::desired_pipe::is_in_future;
 use anabranch_crds::labels::RUNTIME_API_PORT;
 use anabranch_crds::refusal::RESET_TO_FUTURE;
@@ -28,6 +30,8 @@ pub(super) struct Objects {
     pub file_secrets: Arc<Secrets>,
     pub pipes: BTreeMap<String, Arc<Result<StoredPipe, Unreadable>>>,
     pub secrets: BTreeMap<String, Result<SecretEntries, Unreadable>>,
+    /// The keys of the Secrets and `ConfigMap`s that streams name. Not stored.
+    pub of_streams: BTreeSet<String>,
     /// Why pipes cannot start. Not stored.
     pub problems: BTreeMap<String, String>,
 }
@@ -137,9 +141,13 @@ impl Objects {
         self.check_loops(&applied)?;
         let used = self.used_secrets().names;
         for (name, entries) in secrets {
+            let (kind, shown) = match RecordFormat::config_map_name(&name) {
+                Some(own) => ("ConfigMap", own),
+                None => ("Secret", name.as_str()),
+            };
             let outcome = match self.file_secrets.get(&name) {
                 Some(of_file) if *of_file == entries => ApplyOutcome::Unchanged,
-                Some(_) => return Err(Rejected(format!("Secret {name}: {IN_FILE}"))),
+                Some(_) => return Err(Rejected(format!("{kind} {shown}: {IN_FILE}"))),
                 None if !used.contains(&name) => ApplyOutcome::Unused,
                 None => {
                     let entries = Ok(entries);
@@ -147,7 +155,7 @@ impl Objects {
                     ApplyOutcome::of(before, &entries)
                 }
             };
-            applied.push(Applied::new("secret", &name, outcome));
+            applied.push(Applied::new(&kind.to_lowercase(), shown, outcome));
         }
         self.remove_unused_secrets();
         Ok(applied)
@@ -282,7 +290,7 @@ impl Objects {
     }
 
     fn used_secrets(&self) -> UsedSecrets {
-        let mut names = BTreeSet::new();
+        let mut names = self.of_streams.clone();
         let mut is_complete = true;
         for stored in self.pipes.values() {
             match readable_manifest(stored).map(DesiredPipe::of) {
@@ -301,7 +309,7 @@ impl Objects {
     }
 }
 
-/// The Secrets that applied pipes name.
+/// The Secrets that applied pipes and streams name.
 struct UsedSecrets {
     names: BTreeSet<String>,
     /// False if a pipe is unreadable, and so may name any Secret.

@@ -93,6 +93,19 @@ impl Pattern {
         pattern
     }
 
+    /// Adds the names of the fields that are `depth` levels below those of this pattern.
+    pub(super) fn add_names(&self, depth: usize, names: &mut Vec<String>) {
+        for (name, pattern) in &self.fields {
+            match depth.checked_sub(1) {
+                None => names.push(name.clone()),
+                Some(rest) => pattern.add_names(rest, names),
+            }
+        }
+        for alternative in self.alternatives.iter().flatten() {
+            alternative.add_names(depth, names);
+        }
+    }
+
     /// Whether an object with only this field matches.
     pub(super) fn matches_field(&self, name: &str, value: Node<'_>) -> bool {
         let path = Some(Cow::Borrowed(name));

@@ -1,9 +1,11 @@
-//! Turns a record of the stream into the user records of a pipe: unpacks, decodes and filters. Pure.
+//! Turns a record of the stream into the user records of a pipe: unpacks, decodes and filters. Pure, except that it can
+//! wait for a schema.
 
 use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_formats::{FieldType, Format, SchemaError};
 use anabranch_pipes_records::{
     Decoder, Ends, Filter, FilterVerdict, FolderValues, RecordError, Unit, UserRecord, is_blank,
 };
@@ -16,6 +18,8 @@ const AGGREGATE_MIB_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct Intake {
+    /// The format of the stream, if the pipe looks into its records.
+    pub(crate) format: Option<Arc<Format>>,
     filter: Filter,
     /// Tells the patterns of the filter from others.
     pub(crate) filter_checksum: u32,
@@ -40,14 +44,19 @@ pub(crate) struct Decoded {
 
 impl Intake {
     /// The error says what is wrong with the filter.
-    pub(crate) fn new(pipe: &DesiredPipe, unit: Unit) -> Result<Self, String> {
+    pub(crate) fn new(
+        pipe: &DesiredPipe,
+        unit: Unit,
+        format: Option<Arc<Format>>,
+    ) -> Result<Self, String> {
         let keeps_records = unit == Unit::Record;
         let unpacks = !keeps_records || pipe.transform.is_some();
         Ok(Self {
             filter: Filter::parse(&pipe.filter)?,
             filter_checksum: crc32fast::hash(json!(pipe.filter).to_string().as_bytes()),
-            decoder: unpacks.then(|| Decoder::new(pipe)),
-            for_filter: Decoder::for_filter(pipe),
+            decoder: unpacks.then(|| Decoder::new(pipe).with_format(format.clone())),
+            for_filter: Decoder::for_filter(pipe, format.clone()),
+            format,
             after_transform: Decoder::after_transform(pipe),
             keeps_records,
             skips_unreadable: matches!(pipe.target, Spec::Function(_)),
@@ -55,11 +64,32 @@ impl Intake {
     }
 
     /// For a target that is not open.
-    pub(crate) fn of_manifest(pipe: &DesiredPipe) -> Result<Self, String> {
+    pub(crate) fn of_manifest(
+        pipe: &DesiredPipe,
+        format: Option<Arc<Format>>,
+    ) -> Result<Self, String> {
         match pipe.target {
-            Spec::Function(_) | Spec::Stream(_) => Self::new(pipe, Unit::Record),
-            _ => Self::new(pipe, Unit::UserRecord),
+            Spec::Function(_) | Spec::Stream(_) => Self::new(pipe, Unit::Record, format),
+            _ => Self::new(pipe, Unit::UserRecord, format),
         }
+    }
+
+    /// Whether the format of its stream matters to `pipe`. That of a mirror's source is not known.
+    pub(crate) fn needs_format(pipe: &DesiredPipe) -> bool {
+        pipe.source.is_none() && (!pipe.filter.is_empty() || !Decoder::new(pipe).keeps_format())
+    }
+
+    /// Fetches the schemas that `data` needs. Without them, it is rejected with the same error.
+    pub(crate) async fn fetch_schemas(&self, data: &Blob) -> Result<(), SchemaError> {
+        match &self.format {
+            Some(format) => format.fetch_for(&data.0).await,
+            None => Ok(()),
+        }
+    }
+
+    /// See [`UserRecord::has_base64`].
+    pub(crate) fn writes_base64(&self) -> bool {
+        self.decoder.as_ref().is_some_and(Decoder::writes_base64)
     }
 
     /// Adds the user records that pass the filter to `found`. Returns how many are skipped because the filter cannot read
@@ -91,12 +121,13 @@ impl Intake {
                 let error = RecordError::TooLarge(AGGREGATE_MIB_MAX);
                 vec![Document {
                     data,
+                    kind: None,
                     error: Some(error),
                 }]
             } else {
                 documents(decoder, data)
             };
-            for Document { data, error } in documents {
+            for Document { data, kind, error } in documents {
                 decoded_bytes += data.len();
                 let record = UserRecord {
                     part,
@@ -104,6 +135,8 @@ impl Intake {
                     is_last: false,
                     ends: Ends::Part,
                     is_decoded: data.len() != length,
+                    has_base64: decoder.writes_base64(),
+                    kind,
                     partition_key: key.map(Text::from).or_else(|| whole.partition_key.clone()),
                     ..with_data(&whole, data)
                 };
@@ -165,7 +198,7 @@ impl Intake {
     pub(crate) fn documents_of_whole(&self, data: Blob) -> Vec<Blob> {
         let mut documents = Vec::new();
         match self.for_filter.decode(data.clone(), &mut documents) {
-            Ok(()) => documents,
+            Ok(_) => documents,
             Err(_) => vec![data],
         }
     }
@@ -202,6 +235,13 @@ impl Intake {
         data: Blob,
         unreadable: &mut u64,
     ) -> Result<Option<Blob>, RecordError> {
+        if self.format.is_some() {
+            let verdict = match self.judge_encoded(&data) {
+                Err(_) if self.skips_unreadable => FilterVerdict::Unreadable,
+                verdict => verdict?,
+            };
+            return Ok(count_and_pass(verdict, unreadable).then_some(data));
+        }
         let verdict = self.judge_data(&data);
         if verdict != FilterVerdict::Unreadable || self.skips_unreadable {
             return Ok(count_and_pass(verdict, unreadable).then_some(data));
@@ -231,6 +271,18 @@ impl Intake {
         Ok(Some(Blob::from(lines)))
     }
 
+    /// Tests data that the target gets in the format of its stream.
+    fn judge_encoded(&self, data: &Blob) -> Result<FilterVerdict, RecordError> {
+        let mut documents = Vec::new();
+        self.for_filter.decode(data.clone(), &mut documents)?;
+        let mut verdicts = documents.iter().map(|document| self.judge_data(document));
+        match verdicts.next().unwrap_or(FilterVerdict::NoMatch) {
+            FilterVerdict::Unreadable => Err(RecordError::Unfilterable),
+            first if verdicts.all(|other| other == first) => Ok(first),
+            _ => Err(RecordError::PartlyFiltered),
+        }
+    }
+
     /// The user records in what a transformation has made of `record`.
     pub(crate) fn split_transformed(
         &self,
@@ -249,7 +301,7 @@ impl Intake {
         let documents = documents(&self.after_transform, data);
         let count = documents.len();
         let pieces = documents.into_iter().zip(0..).enumerate().map(
-            |(index, (Document { data, error }, piece))| Decoded {
+            |(index, (Document { data, error, .. }, piece))| Decoded {
                 record: UserRecord {
                     piece,
                     is_last: record.is_last && index + 1 == count,
@@ -281,9 +333,10 @@ impl Intake {
         let pieces = documents(decoder, record.data.clone())
             .into_iter()
             .zip(0..)
-            .map(|(Document { data, error }, piece)| Decoded {
+            .map(|(Document { data, kind, error }, piece)| Decoded {
                 record: UserRecord {
                     piece,
+                    kind,
                     ..with_data(record, data)
                 },
                 error,
@@ -300,6 +353,12 @@ impl Intake {
     fn judge(&self, Decoded { record, error }: &mut Decoded) -> FilterVerdict {
         if self.filter.is_empty() || error.is_some() {
             return FilterVerdict::Match;
+        }
+        if self.format.is_some() && self.decoder.as_ref().is_some_and(Decoder::keeps_bytes) {
+            return self.judge_encoded(&record.data).unwrap_or_else(|reason| {
+                *error = Some(reason);
+                FilterVerdict::Match
+            });
         }
         let verdict = match record.json() {
             Ok(json) => self.filter.evaluate_json(json),
@@ -343,6 +402,7 @@ fn count_and_pass(verdict: FilterVerdict, unreadable: &mut u64) -> bool {
 /// A decoded document, or data that could not be decoded.
 struct Document {
     data: Blob,
+    kind: Option<Arc<FieldType>>,
     error: Option<RecordError>,
 }
 
@@ -350,12 +410,17 @@ struct Document {
 fn documents(decoder: &Decoder, data: Blob) -> Vec<Document> {
     let mut documents = Vec::new();
     match decoder.decode(data.clone(), &mut documents) {
-        Ok(()) => documents
+        Ok(kind) => documents
             .into_iter()
-            .map(|data| Document { data, error: None })
+            .map(|data| Document {
+                data,
+                kind: kind.clone(),
+                error: None,
+            })
             .collect(),
         Err(error) => vec![Document {
             data,
+            kind: None,
             error: Some(error),
         }],
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::copy_mark::OriginId;
+use anabranch_formats::Format;
 use anabranch_pipe_api::pipe_state::{PipeEntries, PipeLease};
 use anabranch_pipes_records::{DeliveryError, RunKind, Source};
 use anabranch_wire::shapes::StreamDescriptionSummary;
@@ -33,6 +34,7 @@ use crate::progress::ledger::Ledger;
 use crate::read::expiry::OriginTask;
 use crate::replay::discards;
 use crate::replay::orders::Replays;
+use crate::run::format::{format_for, watch_format};
 use crate::run::other_sites::OtherSites;
 use crate::run::purge::PurgeWatch;
 use crate::run::services::{Outputs, Services};
@@ -100,8 +102,8 @@ impl PipeTask {
                     break;
                 }
                 Stop::Reassigned => break,
-                Stop::Purged => {
-                    info!(pipe, "stream purged, reading it again");
+                change @ (Stop::Purged | Stop::NewFormat) => {
+                    info!(pipe, ?change, "stream changed, reading it again");
                     self.report.stopped(None);
                     is_restart = true;
                     continue;
@@ -251,6 +253,7 @@ impl PipeTask {
         shards.resume().await?;
         // Positions are stored by a task of their own, so that nothing else delays them.
         tasks.spawn(store_positions(Arc::clone(&run)));
+        watch_format(&run);
         if run.checkpoint_target().is_some() {
             tasks.spawn(watch_target(Arc::clone(&run)));
         }
@@ -325,17 +328,22 @@ impl PipeTask {
             origin_id: origin_of_copies(&self.configured.pipe, &input.summary),
             ..Source::new(&self.configured.pipe, &input.summary)
         };
-        let outputs = within(OPEN_TIMEOUT, self.open_outputs(&source, &journal))
-            .await
-            .map_err(|error| {
-                self.report.starts.failed(&self.configured, &error);
-                Stop::Problem(error.to_string())
-            })?;
+        let format = format_for(&*self.services, &self.configured.pipe).await;
+        let format = format.map_err(Stop::Problem)?;
+        let outputs = within(
+            OPEN_TIMEOUT,
+            self.open_outputs(&source, &journal, format.as_deref()),
+        )
+        .await
+        .map_err(|error| {
+            self.report.starts.failed(&self.configured, &error);
+            Stop::Problem(error.to_string())
+        })?;
         let pipe = &self.configured.pipe;
         let purge = input.services.purge(&pipe.stream).await;
         let purge = purge.map_err(|error| read_failure(pipe, error))?;
         let capabilities = outputs.target.capabilities();
-        let intake = Intake::new(&self.configured.pipe, capabilities.unit);
+        let intake = Intake::new(&self.configured.pipe, capabilities.unit, format);
         Ok(Arc::new(Run {
             configured: Arc::clone(&self.configured),
             source,
@@ -361,9 +369,13 @@ impl PipeTask {
         &self,
         source: &Source,
         journal: &Arc<Journal>,
+        format: Option<&Format>,
     ) -> Result<Outputs, DeliveryError> {
         let configured = &self.configured;
-        let outputs = self.services.open(configured, journal.clone()).await?;
+        let outputs = self
+            .services
+            .open(configured, journal.clone(), format)
+            .await?;
         if self
             .membership
             .as_ref()

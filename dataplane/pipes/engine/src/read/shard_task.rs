@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use anabranch_client::{CallError, Position, ShardEvent};
 use anabranch_domain::{Backoff, SequenceNumber};
+use anabranch_formats::SchemaError;
+use anabranch_pipe_api::pipe_state::RecordId;
 use anabranch_pipes_targets::{is_rejected_position, source_problem};
 use anabranch_wire::shapes::{ChildShard, Record};
 use anabranch_wire::{Aggregate, ErrorKind};
@@ -136,7 +138,8 @@ impl ShardTask {
                     let response = admitted
                         .take()
                         .unwrap_or_else(|| budget.hold(Use::Response, 0));
-                    if self.hand_over(records, &budget, response).await? != HandedOver::All {
+                    if self.hand_over_readable(records, &budget, response).await? != HandedOver::All
+                    {
                         events = read(self.position.clone());
                     }
                 }
@@ -276,6 +279,46 @@ impl ShardTask {
             members,
             "aggregate skipped, because the KPL resends it after a split"
         );
+    }
+
+    /// Hands over the records before the first one whose schema is not available, and then waits for that schema.
+    async fn hand_over_readable(
+        &mut self,
+        mut records: Vec<Record>,
+        share: &Arc<Share>,
+        response: Held,
+    ) -> Result<HandedOver, Stop> {
+        let mut readable = 0;
+        while let Some(record) = records.get(readable)
+            && self.lacks_schema(record).await.is_none()
+        {
+            readable += 1;
+        }
+        let unreadable = records.drain(readable..).next();
+        let handed_over = self.hand_over(records, share, response).await?;
+        let Some(record) = unreadable.filter(|_| handed_over == HandedOver::All) else {
+            return Ok(handed_over);
+        };
+
+        let id = RecordId {
+            shard_id: self.shard.id.to_string(),
+            sequence_number: record.sequence_number.to_string(),
+        };
+        self.position = Position::At(id.sequence_number.clone());
+        let mut backoff = RETRY_BACKOFF;
+        while let Some(error) = self.lacks_schema(&record).await {
+            let report = &self.run.report;
+            report.trouble_at(self.place, Cause::Schema, &error.to_string(), id.clone());
+            self.run.pause(&mut backoff).await?;
+        }
+        self.run.report.clear(self.place);
+        Ok(HandedOver::UpToPosition)
+    }
+
+    /// A record that a user has skipped goes on without its schema, and is rejected.
+    async fn lacks_schema(&self, record: &Record) -> Option<SchemaError> {
+        let error = self.run.intake.fetch_schemas(&record.data).await.err()?;
+        (!self.run.report.is_skipped(&record.sequence_number)).then_some(error)
     }
 
     /// Decodes the records of a response, and gives them to the lanes in chunks. `response` counts their memory until they are decoded.

@@ -1,5 +1,6 @@
 //! A run: what the tasks of a pipe share from its start until it stops or fails.
 
+pub(crate) mod format;
 pub(crate) mod other_sites;
 pub(crate) mod purge;
 pub(crate) mod remember;

@@ -4,9 +4,10 @@ use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
+use anabranch_client::{CallError, FormatError, Position, ShardEvent, StreamStart};
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
+use anabranch_formats::Format;
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
 use anabranch_pipe_api::failover::{
     FindOriginalInput, FindOriginalOutput, PositionReport, SourceTime, StorePositionsInput,
@@ -101,6 +102,16 @@ pub(crate) trait Services: Debug + Send + Sync {
         Ok(DescribePurgeOutput::default())
     }
 
+    /// The format of a stream of the pipe's own server.
+    async fn format(&self, _stream: &str) -> Result<Option<Arc<Format>>, FormatError> {
+        Ok(None)
+    }
+
+    /// Whether the server confirms that the stream has another format than `known`.
+    async fn has_other_format(&self, _stream: &str, _known: Option<&Format>) -> bool {
+        false
+    }
+
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError>;
 
     async fn start_in(&self, start: &StreamStart, shard: &str) -> Result<Position, CallError>;
@@ -134,6 +145,7 @@ pub(crate) trait Services: Debug + Send + Sync {
         &self,
         configured: &ConfiguredPipe,
         states: Arc<dyn ShardStates>,
+        format: Option<&Format>,
     ) -> Result<Outputs, DeliveryError>;
 
     /// Fails if the source of a mirror, which has this summary, is a stream of the pipe's own server.

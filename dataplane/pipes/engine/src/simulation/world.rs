@@ -584,6 +584,7 @@ impl Services for Link {
         &self,
         _: &ConfiguredPipe,
         states: Arc<dyn ShardStates>,
+        _: Option<&anabranch_formats::Format>,
     ) -> Result<Outputs, DeliveryError> {
         targets::open(&self.world, states).await
     }

@@ -161,6 +161,8 @@ pub(crate) enum Cause {
     Source,
     /// The source of a mirror rejects its position.
     Position,
+    /// The schema of a record is not available.
+    Schema,
 }
 
 /// Why a shard does not continue.
@@ -594,7 +596,7 @@ impl PipeReport {
         let worst = lasting.clone().min_by_key(|trouble| {
             let rank = match trouble.cause {
                 Cause::Record(_) => 0,
-                Cause::Configuration | Cause::Position => 1,
+                Cause::Configuration | Cause::Position | Cause::Schema => 1,
                 Cause::Target | Cause::Stream | Cause::Source => 2,
             };
             (rank, trouble.waiting_at.is_none())
@@ -678,6 +680,7 @@ impl Trouble {
             }
             Cause::Target => (PipePhase::TargetUnavailable, for_target()),
             Cause::Configuration => (PipePhase::NotRunning, for_target()),
+            Cause::Schema => (PipePhase::NotRunning, "waiting for a schema".to_owned()),
             Cause::Stream => (PipePhase::NotRunning, "waiting for the stream".to_owned()),
             Cause::Source | Cause::Position => {
                 (PipePhase::NotRunning, WAITING_FOR_SOURCE.to_owned())

@@ -4,8 +4,9 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_formats::Format;
 use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries, PipeLease, is_zero_based_lease};
-use anabranch_pipes_records::{DeliveryError, Target, Transform};
+use anabranch_pipes_records::{Decoder, DeliveryError, Target, Transform};
 use anabranch_pipes_targets::{
     AlertmanagerTarget, Environment, FunctionTarget, HttpTarget, IcebergTable, OpenSearchTarget,
     PipeStore, PostgresTarget, RedshiftTable, S3Files, ShardStates, SnsTarget, StreamTarget,
@@ -23,10 +24,12 @@ pub(crate) async fn open_target(
     configured: &ConfiguredPipe,
     environment: &Arc<Environment>,
     states: Arc<dyn ShardStates>,
+    format: Option<&Format>,
 ) -> Result<Arc<dyn Target>, DeliveryError> {
     let pipe = &configured.pipe;
     let state = PipeState::new(Arc::clone(&environment.kinesis));
     let mut connector = configured.connector(environment);
+    connector.has_schemas = Decoder::has_schemas(pipe, format);
     if let Spec::Postgres(_) | Spec::Redshift(_) | Spec::OpenSearch(_) = pipe.target {
         connector.has_zero_based_lease = has_zero_based_lease(&state, &pipe.name).await?;
     }

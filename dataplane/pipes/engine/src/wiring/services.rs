@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::{
-    CallError, Kinesis, Operation, Position, ShardReader, ShardSubscriber, StreamAddress,
-    StreamStart, list_shards, timestamp,
+    CallError, FormatError, FormatQuery, Kinesis, Operation, Position, ShardReader,
+    ShardSubscriber, StreamAddress, StreamStart, list_shards, timestamp,
 };
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
+use anabranch_formats::Format;
 use anabranch_pipe_api::check_record::{CheckRecordInput, CheckRecordOutput};
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
 use anabranch_pipe_api::failover::{
@@ -70,6 +71,14 @@ impl RealServices {
     fn control(&self) -> &Arc<Kinesis> {
         let remote = self.remote.as_ref();
         remote.map_or(&self.kinesis, |remote| remote.client.control())
+    }
+
+    fn format_query(&self, stream: &str) -> FormatQuery {
+        FormatQuery {
+            kinesis: Arc::clone(&self.environment.kinesis),
+            stream: stream.to_owned(),
+            is_producer: false,
+        }
     }
 
     async fn iterator(&self, stream: &str, shard: &str, at: Position) -> Result<String, CallError> {
@@ -224,6 +233,14 @@ impl Services for RealServices {
         }
     }
 
+    async fn format(&self, stream: &str) -> Result<Option<Arc<Format>>, FormatError> {
+        self.format_query(stream).format().await
+    }
+
+    async fn has_other_format(&self, stream: &str, known: Option<&Format>) -> bool {
+        self.format_query(stream).has_changed(known).await
+    }
+
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError> {
         if let Some(remote) = &self.remote {
             // A mirror asks every few seconds, which renews the keys of all its calls.
@@ -355,9 +372,10 @@ impl Services for RealServices {
         &self,
         configured: &ConfiguredPipe,
         states: Arc<dyn ShardStates>,
+        format: Option<&Format>,
     ) -> Result<Outputs, DeliveryError> {
         Ok(Outputs {
-            target: open_target(configured, &self.environment, states).await?,
+            target: open_target(configured, &self.environment, states, format).await?,
             transform: open_transform(configured, &self.environment),
             dead_letters: dead_letters::open(configured, &self.environment)?,
         })

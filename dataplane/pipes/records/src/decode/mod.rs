@@ -1,7 +1,8 @@
 //! Turns the data of a user record into documents. Pure.
 //!
 //! ```text
-//! gzip, zlib or zstd → byte order mark → JSON objects, one after another → log events, or the elements of a list
+//! gzip, zlib or zstd → byte order mark → JSON objects, one after another ─┬→ log events, items, or the elements of a list
+//! the format of the stream ───────────────────────────────────────────────┘
 //! ```
 //!
 //! **Invariant:** the same data always gives the same documents. Data that is neither compressed nor JSON stays as it is.
@@ -9,15 +10,17 @@
 mod cloudwatch;
 #[cfg(test)]
 mod decode_test;
-mod glue;
+mod dynamodb;
 mod list;
 mod split;
 
 use std::io::Read;
+use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::{Target, TargetInput};
 use anabranch_crds::pipe::Decoding;
+use anabranch_formats::{FieldType, Format, after_glue_header};
 use anabranch_wire::Blob;
 use anabranch_wire::content::{Compression, EXPANDED_BYTES_MAX, ExpandError, expand};
 use bytes::Bytes;
@@ -32,8 +35,9 @@ use crate::record_error::RecordError;
 const DECODED_MIB_MAX: usize = EXPANDED_BYTES_MAX >> 20;
 
 /// Decodes the data of one pipe's records, as `decode` in the manifest or the default of the target says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Decoder {
+    format: Option<Arc<Format>>,
     decoding: Decoding,
     /// The path of the list for [`Decoding::JsonList`]. It is empty if the document is the list.
     list: String,
@@ -49,18 +53,21 @@ impl Decoder {
             None => default_of(&pipe.target),
         };
         Self {
+            format: None,
             decoding: pipe.decode.unwrap_or(default),
             list: pipe.list.clone().unwrap_or_default(),
             only_gzip: is_plain_webhook(pipe) && pipe.filter.is_empty(),
         }
     }
 
-    /// The decoder for the filter of a target that takes whole records. As in AWS Lambda, a function with a filter gets only plain JSON.
-    pub fn for_filter(pipe: &DesiredPipe) -> Self {
-        Self::of(match pipe.target {
-            Target::Function(_) => Decoding::None,
+    /// The decoder for the filter of a target that takes whole records. As in AWS Lambda, a function with a filter gets only plain JSON,
+    /// unless the stream has a format.
+    pub fn for_filter(pipe: &DesiredPipe, format: Option<Arc<Format>>) -> Self {
+        let decoding = match (&pipe.target, &format) {
+            (Target::Function(_), None) => Decoding::None,
             _ => Decoding::Json,
-        })
+        };
+        Self::of(decoding).with_format(format)
     }
 
     /// The decoder for the data that a transformation returns.
@@ -77,36 +84,74 @@ impl Decoder {
 
     fn of(decoding: Decoding) -> Self {
         Self {
+            format: None,
             decoding,
             list: String::new(),
             only_gzip: false,
         }
     }
 
-    /// Appends the documents in `data` to `documents`. After an error, it has appended none. A control message of CloudWatch Logs
-    /// has no document, nor has an empty list.
-    pub fn decode(&self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
-        if self.decoding == Decoding::None {
-            documents.push(data);
-            return Ok(());
-        }
-        if self.decoding == Decoding::GlueSchemaRegistry {
-            documents.push(Blob(glue::document(&data.0)?));
-            return Ok(());
-        }
+    /// Reads the data with the format of its stream, if that has one.
+    #[must_use]
+    pub fn with_format(self, format: Option<Arc<Format>>) -> Self {
+        Self { format, ..self }
+    }
 
-        let data = self.decompress(data.0)?;
-        if matches!(self.decoding, Decoding::Json | Decoding::Debezium) {
-            return split(&data, |document| documents.push(Blob(document)));
-        }
+    /// Whether the target gets the documents with the types that the schemas of `format` give them.
+    pub fn has_schemas(pipe: &DesiredPipe, format: Option<&Format>) -> bool {
+        let is_whole = Self::new(pipe).decoding == Decoding::Json && pipe.transform.is_none();
+        is_whole && format.is_some_and(Format::has_schemas)
+    }
 
+    /// Whether the documents are the data as it is stored.
+    pub fn keeps_bytes(&self) -> bool {
+        self.decoding == Decoding::None
+    }
+
+    /// Whether the documents keep the format of their stream.
+    pub fn keeps_format(&self) -> bool {
+        matches!(self.decoding, Decoding::None | Decoding::GlueSchemaRegistry)
+    }
+
+    /// See [`UserRecord::has_base64`].
+    pub fn writes_base64(&self) -> bool {
+        let has_schemas = self.format.as_ref().is_some_and(|it| it.has_schemas());
+        self.decoding == Decoding::DynamoDb || has_schemas && !self.keeps_format()
+    }
+
+    /// Appends the documents in `data` to `documents`, and returns their type if a schema tells it. After an error, it has appended
+    /// none. A control message of CloudWatch Logs has no document, nor has an empty list.
+    pub fn decode(
+        &self,
+        data: Blob,
+        documents: &mut Vec<Blob>,
+    ) -> Result<Option<Arc<FieldType>>, RecordError> {
+        let is_final = matches!(self.decoding, Decoding::Json | Decoding::Debezium);
         let mut envelopes = Vec::new();
-        split(&data, |envelope| envelopes.push(envelope))?;
+        match (self.decoding, &self.format) {
+            (Decoding::None, _) => documents.push(data),
+            (Decoding::GlueSchemaRegistry, _) => documents.push(Blob(after_glue_header(&data.0)?)),
+            (_, Some(format)) if is_final => {
+                let decoded = format.decode(&data.0)?;
+                documents.extend(decoded.documents.into_iter().map(Blob));
+                return Ok(decoded.kind);
+            }
+            (_, None) if is_final => {
+                split(&self.decompress(data.0)?, |it| documents.push(Blob(it)))?;
+            }
+            (_, Some(format)) => envelopes = format.decode(&data.0)?.documents,
+            (_, None) => split(&self.decompress(data.0)?, |it| envelopes.push(it))?,
+        }
         match self.decoding {
             Decoding::JsonList => documents.extend(list::elements(&envelopes, &self.list)?),
-            _ => documents.extend(self.log_events(&envelopes)?),
+            Decoding::DynamoDb => documents.extend(dynamodb::rows(&envelopes)?),
+            Decoding::CloudWatchLogs | Decoding::CloudWatchLogsMessages => {
+                documents.extend(self.log_events(&envelopes)?);
+            }
+            Decoding::None | Decoding::GlueSchemaRegistry | Decoding::Json | Decoding::Debezium => {
+            }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Whether a document is a message of Debezium about no row. The record keeps the parsed document for the filter and the target.

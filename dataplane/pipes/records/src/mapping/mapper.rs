@@ -11,7 +11,7 @@ use super::source::Notation;
 use super::value::write_object;
 use super::{Column, Columns, FieldPath, Found, Source, Value};
 use crate::json::Node;
-use crate::record::UserRecord;
+use crate::record::{CHANGE_FIELD, Parsed, UserRecord};
 use crate::record_error::RecordError;
 
 static IDS: AtomicU64 = AtomicU64::new(0);
@@ -169,17 +169,26 @@ impl Mapper {
                     source.find(record, root)
                 }
             };
-            let notation = source.as_ref().map_or(plain, Source::notation);
+            let mut notation = source.as_ref().map_or(plain, Source::notation);
+            if record.has_base64 {
+                notation.encoding.get_or_insert(BinaryEncoding::Base64);
+            }
             values.push(match converter.convert(column, found, notation)? {
                 Value::Missing if self.is_erased(source.as_ref(), root) => Value::Null,
                 value => value,
             });
         }
 
-        let unmapped = match root {
-            Some(root) if !self.keeps_data => self.without_paths(converter.unmapped, root),
+        let mut unmapped = match root {
+            Some(root) if !self.keeps_data => {
+                self.without_paths(converter.unmapped, root, &record.parsed)
+            }
             _ => Vec::new(),
         };
+        if record.has_base64 {
+            // The decoder has added this field, so it needs no column.
+            unmapped.retain(|name| !name.starts_with(CHANGE_FIELD));
+        }
         Ok(Row { values, unmapped })
     }
 
@@ -191,7 +200,12 @@ impl Mapper {
     }
 
     /// What remains of the fields with these names, if the paths of `mapping` take their parts.
-    fn without_paths<'a>(&self, names: Vec<Cow<'a, str>>, root: Node<'a>) -> Vec<Cow<'a, str>> {
+    fn without_paths<'a>(
+        &self,
+        names: Vec<Cow<'a, str>>,
+        root: Node<'a>,
+        parsed: &'a Parsed,
+    ) -> Vec<Cow<'a, str>> {
         let paths = self.sources.iter().filter_map(|source| match source {
             Some(Source::Field(path, _)) => Some(path.as_str()),
             _ => None,
@@ -202,7 +216,7 @@ impl Mapper {
             let rests: Vec<&str> = rests.collect();
             if rests.is_empty() {
                 left.push(name);
-            } else if let Some(node) = FieldPath::new(&name).find(root) {
+            } else if let Some(node) = FieldPath::new(&name).find(root, parsed) {
                 add_fields_off_paths(&name, node, &rests, &mut left);
             }
         }

@@ -51,7 +51,9 @@ impl Source {
     pub fn find<'a>(&self, record: &'a UserRecord, root: Option<Node<'a>>) -> Found<'a> {
         let text = |text: &'a str| Found::Text(text.into());
         let found = match self {
-            Self::Field(path, _) => root.and_then(|root| path.find(root)).map(Found::Node),
+            Self::Field(path, _) => root
+                .and_then(|root| path.find(root, &record.parsed))
+                .map(Found::Node),
             Self::Metadata(Metadata::PartitionKey) => record.partition_key.as_deref().map(text),
             Self::Metadata(Metadata::SequenceNumber) => Some(text(&record.sequence_number)),
             Self::Metadata(Metadata::SubSequenceNumber) => {

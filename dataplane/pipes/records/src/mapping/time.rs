@@ -50,7 +50,7 @@ pub fn event_time(
             .map(anabranch_wire::Timestamp::as_millis);
         return Ok(millis.and_then(of_millis));
     };
-    let node = path.find(record.object()?);
+    let node = path.find(record.object()?, &record.parsed);
     let Some(node) = node.filter(|node| node.kind() != Kind::Null) else {
         return Ok(None);
     };

@@ -14,6 +14,7 @@ mod iceberg;
 mod postgres;
 mod postgres_url;
 mod redirect;
+mod registry;
 mod s3;
 mod secret_mask;
 mod secrets_in_errors;
@@ -87,6 +88,8 @@ pub struct Connector<'a> {
     pub has_zero_based_lease: bool,
     /// See `guards_fields` of [`anabranch_pipe_api::pipe_state::PipeLease`]. The engine sets it only for S3.
     pub guards_fields: bool,
+    /// Whether the documents come with [`anabranch_pipes_records::UserRecord::kind`].
+    pub has_schemas: bool,
 }
 
 impl<'a> Connector<'a> {
@@ -96,6 +99,7 @@ impl<'a> Connector<'a> {
             connections,
             has_zero_based_lease: false,
             guards_fields: false,
+            has_schemas: false,
         }
     }
 

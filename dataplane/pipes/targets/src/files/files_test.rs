@@ -239,7 +239,7 @@ fn fuzz_admitted_records_fit_their_file() {
                 let columns = inference.fix(true).columns;
                 let columns: Vec<_> = columns
                     .iter()
-                    .map(|(name, kind)| kind.column(name))
+                    .map(|(name, kind)| super::inference::column_of(kind, name))
                     .collect();
                 if !columns.is_empty() {
                     let table = Table::of_columns(columns, &Mapping::new()).expect("valid");

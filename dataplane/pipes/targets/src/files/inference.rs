@@ -8,6 +8,7 @@
 
 use std::borrow::Cow;
 
+use anabranch_formats::FieldType as Type;
 use anabranch_pipes_records::RecordError;
 use anabranch_pipes_records::json::{Kind, Node, Number, Tape};
 use anabranch_pipes_records::mapping::{Column, Columns, DataType};
@@ -29,20 +30,6 @@ const SHORT_NUMBER_BYTES: usize = 15;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct InferredColumns {
     pub(super) columns: Vec<(String, Type)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Type {
-    Boolean,
-    Bigint,
-    /// An integer of up to 38 digits.
-    Decimal,
-    Double,
-    /// Takes any value. One that is not a string arrives as JSON text.
-    String,
-    List(Box<Self>),
-    Struct(Vec<(String, Self)>),
 }
 
 /// The types of all fields that records have had so far.
@@ -73,6 +60,8 @@ enum Shape {
     String,
     List(Box<Slot>),
     Struct(Fields),
+    /// A type that only a schema gives. The stream has lost its format since.
+    OfSchema(Type),
 }
 
 impl Inference {
@@ -116,52 +105,64 @@ impl Inference {
     }
 }
 
-impl Type {
-    /// This type as the only one of [`NUMBERS`].
-    fn only(&self) -> Candidates {
-        NUMBERS.map(|kind| kind == *self)
-    }
+/// `kind` as the only one of [`NUMBERS`].
+fn only(kind: &Type) -> Candidates {
+    NUMBERS.map(|other| other == *kind)
+}
 
-    pub(super) fn column(&self, name: &str) -> Column {
-        let kind = match self {
-            Self::Boolean => DataType::Boolean,
-            Self::Bigint => DataType::BigInt,
-            Self::Decimal => DataType::Decimal {
-                precision: DECIMAL_DIGITS,
-                scale: 0,
-            },
-            Self::Double => DataType::Double,
-            Self::String => DataType::Text,
-            Self::List(element) => DataType::List(element.column("item").into()),
-            Self::Struct(fields) => {
-                let columns = fields.iter().map(|(name, kind)| kind.column(name));
-                DataType::Struct(Columns::new(columns.collect()))
-            }
-        };
-        Column::optional(name, kind)
-    }
+pub(super) fn column_of(kind: &Type, name: &str) -> Column {
+    let kind = match kind {
+        Type::Boolean => DataType::Boolean,
+        Type::Int => DataType::Int,
+        Type::Bigint => DataType::BigInt,
+        Type::Decimal => DataType::Decimal {
+            precision: DECIMAL_DIGITS,
+            scale: 0,
+        },
+        &Type::Numeric { precision, scale } => DataType::Decimal { precision, scale },
+        Type::Float => DataType::Float,
+        Type::Double => DataType::Double,
+        Type::String => DataType::Text,
+        Type::Binary => DataType::Binary,
+        Type::Date => DataType::Date,
+        Type::Time => DataType::Time,
+        Type::Timestamp => DataType::Timestamp,
+        Type::TimestampNanos => DataType::TimestampNanos,
+        Type::List(element) => DataType::List(column_of(element, "item").into()),
+        Type::Map(value) => {
+            let key = Column {
+                is_required: true,
+                ..column_of(&Type::String, "key")
+            };
+            DataType::Map([key, column_of(value, "value")].into())
+        }
+        Type::Struct(fields) => {
+            let columns = fields.iter().map(|(name, kind)| column_of(kind, name));
+            DataType::Struct(Columns::new(columns.collect()))
+        }
+    };
+    Column::optional(name, kind)
+}
 
-    /// Whether a column of this type holds the number `text` exactly.
-    fn holds(&self, text: &str, is_fixed: bool) -> bool {
-        // A producer that writes `10.0` will also write `10.5`.
-        let is_integer = || is_fixed || !text.contains(['.', 'e', 'E']);
-        let number = || Number::parse(text);
-        match self {
-            Self::Bigint => {
-                text.parse::<i64>().is_ok()
-                    || is_fixed && number().and_then(Number::to_i64).is_some()
-            }
-            Self::Decimal if text.parse::<i64>().is_ok() => true,
-            Self::Decimal => {
-                let value = number()
-                    .filter(|_| is_integer())
-                    .and_then(|number| number.scaled(0));
-                value.is_some_and(|value| value.unsigned_abs() < 10_u128.pow(DECIMAL_DIGITS.into()))
-            }
-            _ => {
-                text.len() <= SHORT_NUMBER_BYTES && !text.contains(['e', 'E'])
-                    || number().and_then(Number::to_f64).is_some()
-            }
+/// Whether a column of the type `kind` holds the number `text` exactly.
+fn holds(kind: &Type, text: &str, is_fixed: bool) -> bool {
+    // A producer that writes `10.0` will also write `10.5`.
+    let is_integer = || is_fixed || !text.contains(['.', 'e', 'E']);
+    let number = || Number::parse(text);
+    match kind {
+        Type::Bigint => {
+            text.parse::<i64>().is_ok() || is_fixed && number().and_then(Number::to_i64).is_some()
+        }
+        Type::Decimal if text.parse::<i64>().is_ok() => true,
+        Type::Decimal => {
+            let value = number()
+                .filter(|_| is_integer())
+                .and_then(|number| number.scaled(0));
+            value.is_some_and(|value| value.unsigned_abs() < 10_u128.pow(DECIMAL_DIGITS.into()))
+        }
+        _ => {
+            text.len() <= SHORT_NUMBER_BYTES && !text.contains(['e', 'E'])
+                || number().and_then(Number::to_f64).is_some()
         }
     }
 }
@@ -170,10 +171,11 @@ impl Slot {
     fn fixed(kind: &Type) -> Self {
         let shape = match kind {
             Type::Boolean => Shape::Boolean,
-            Type::Bigint | Type::Decimal | Type::Double => Shape::Number(kind.only()),
+            Type::Bigint | Type::Decimal | Type::Double => Shape::Number(only(kind)),
             Type::String => Shape::String,
             Type::List(element) => Shape::List(Self::fixed(element).into()),
             Type::Struct(fields) => Shape::Struct(fixed_fields(fields)),
+            other => Shape::OfSchema(other.clone()),
         };
         Self {
             shape,
@@ -205,8 +207,8 @@ impl Slot {
             Kind::String if self.is_fixed => quoted_number(node.raw()),
             _ => None,
         };
-        let holds = |kind: &Type| text.is_some_and(|text| kind.holds(text, self.is_fixed));
-        std::array::from_fn(|at| candidates[at] && holds(&NUMBERS[at]))
+        let fits = |kind: &Type| text.is_some_and(|text| holds(kind, text, self.is_fixed));
+        std::array::from_fn(|at| candidates[at] && fits(&NUMBERS[at]))
     }
 
     /// The stored type, with the further fields of this one.
@@ -273,7 +275,7 @@ impl Slot {
         if self.is_fixed
             && let Some(kind) = self.fix()
         {
-            let expected = kind.column(name).kind;
+            let expected = column_of(&kind, name).kind;
             let advice =
                 format!("{expected}, as in the earlier files (set columns for another type)");
             return Err(RecordError::misfit(name, node.raw(), &advice));
@@ -290,10 +292,11 @@ impl Slot {
             Shape::Number(candidates) => {
                 let first =
                     NUMBERS[candidates.iter().position(|is_possible| *is_possible)?].clone();
-                *candidates = first.only();
+                *candidates = only(&first);
                 first
             }
             Shape::String => Type::String,
+            Shape::OfSchema(kind) => kind.clone(),
             Shape::List(element) => Type::List(
                 element
                     .fix()

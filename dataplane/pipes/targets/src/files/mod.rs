@@ -26,6 +26,7 @@ mod prepared;
 mod redshift;
 mod rows;
 mod s3;
+mod schema_columns;
 
 use std::time::Duration;
 

@@ -1,11 +1,12 @@
-//! The columns of a pipe's Parquet files: those of the manifest, and those that are inferred from the records.
+//! The columns of a pipe's Parquet files: those of the manifest, and those that the schemas of the records give, or
+//! that are inferred from the records.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{ColumnSource, Mapping, Metadata, S3Target};
-use anabranch_pipes_records::json::Node;
+use anabranch_formats::FieldType;
 use anabranch_pipes_records::mapping::{
     Column, Columns, DataType, FieldPath, Mapper, UnmappedFields,
 };
@@ -13,9 +14,10 @@ use anabranch_pipes_records::{DeliveryError, RecordError, UserRecord};
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::inference::{Inference, InferredColumns};
+use super::inference::{Inference, InferredColumns, column_of};
 use super::prepared::prepare_values;
-use super::rows::{Table, reject};
+use super::rows::{Table, reject, rejections};
+use super::schema_columns::SchemaColumns;
 use crate::state::ShardStates;
 
 #[derive(Debug)]
@@ -28,6 +30,8 @@ pub(super) struct ParquetColumns {
 #[derive(Debug)]
 struct Inferred {
     inference: Mutex<Inference>,
+    /// Replaces `inference` if the records have schemas.
+    of_schemas: Option<Mutex<OfSchemas>>,
     /// Held while the stored columns are read and replaced. A replay writes files beside the pipe.
     stored: tokio::sync::Mutex<Stored>,
     states: Arc<dyn ShardStates>,
@@ -37,6 +41,13 @@ struct Inferred {
     /// Has the declared columns and those of `paths`, which take any value. It checks records before their types are known.
     named: Mapper,
     mapping: Mapping,
+}
+
+#[derive(Debug)]
+struct OfSchemas {
+    columns: SchemaColumns,
+    /// Has those columns and the declared ones.
+    table: Arc<Table>,
 }
 
 /// What this worker knows of the columns in the state of the pipe.
@@ -58,6 +69,7 @@ impl ParquetColumns {
         pipe: &DesiredPipe,
         settings: &S3Target,
         states: Arc<dyn ShardStates>,
+        has_schemas: bool,
     ) -> Result<Self, DeliveryError> {
         let mapping = &pipe.mapping;
         let declared = declared_columns(settings, mapping)?;
@@ -90,10 +102,15 @@ impl ParquetColumns {
             .iter()
             .map(|it| Column::optional(&it.name, DataType::Json));
         let named = declared.list().iter().cloned().chain(untyped).collect();
+        let of_schemas = OfSchemas {
+            columns: SchemaColumns::new(stored.clone()),
+            table: Arc::new(table(&declared, &stored, mapping)?),
+        };
         Ok(Self {
             declared: Arc::new(table(&declared, &InferredColumns::default(), mapping)?),
             inferred: Some(Inferred {
                 inference: Mutex::new(Inference::new(&stored)),
+                of_schemas: has_schemas.then(|| Mutex::new(of_schemas)),
                 stored: tokio::sync::Mutex::new(Stored {
                     columns: stored,
                     has_other_writer: false,
@@ -115,14 +132,18 @@ impl ParquetColumns {
         let Some(inferred) = &self.inferred else {
             return prepare_values(&self.declared.mapper, record, unmapped);
         };
+        if let Some(of_schemas) = &inferred.of_schemas {
+            let table = inferred.table_for(&mut of_schemas.lock(), record)?;
+            return prepare_values(&table.mapper, record, unmapped);
+        }
         let mapper = &inferred.named;
         if mapper.columns().is_empty() {
-            return inferred.admit(record.object()?);
+            return inferred.admit(record);
         }
 
         let row = mapper.any_row(record)?;
-        if let Ok(root) = record.object() {
-            inferred.admit(root)?;
+        if record.object().is_ok() {
+            inferred.admit(record)?;
         }
 
         unmapped.count_values(mapper, &row.values);
@@ -143,11 +164,28 @@ impl ParquetColumns {
         };
         let mut known = inferred.stored.lock().await;
         let stored = load(&*inferred.states, &inferred.declared).await?;
+        if let Some(of_schemas) = &inferred.of_schemas {
+            let (columns, table) = {
+                let mut own = of_schemas.lock();
+                if own.columns.merge_stored(&stored) {
+                    own.table = inferred.table_of(&own.columns)?;
+                }
+                (own.columns.all().clone(), Arc::clone(&own.table))
+            };
+            rejections(&table.mapper, records)?;
+            if stored != columns {
+                inferred.states.store_columns(json!(columns)).await?;
+            }
+            return Ok(table);
+        }
         known.has_other_writer |= stored != known.columns;
         if known.has_other_writer {
             inferred.inference.lock().merge(&stored);
             reject(records, |record| {
-                inferred.admit(record.object().ok()?).err()
+                record
+                    .object()
+                    .ok()
+                    .and_then(|_| inferred.admit(record).err())
             })?;
         }
 
@@ -168,12 +206,46 @@ impl ParquetColumns {
 }
 
 impl Inferred {
-    fn admit(&self, root: Node<'_>) -> Result<(), RecordError> {
+    /// The table, with the columns for the schema of `record`.
+    fn table_for(
+        &self,
+        own: &mut OfSchemas,
+        record: &UserRecord,
+    ) -> Result<Arc<Table>, RecordError> {
+        if let Some(kind) = record.kind.as_ref().filter(|kind| own.columns.is_new(kind)) {
+            let FieldType::Struct(fields) = &**kind else {
+                return Err(RecordError::NotObject);
+            };
+            let plain = fields
+                .iter()
+                .filter(|(name, _)| !self.is_taken(name))
+                .cloned();
+            // A path into JSON text leaves the schema.
+            let mapped = self.paths.iter().map(|column| {
+                let found = column.path.find_type(kind).cloned();
+                (column.name.clone(), found.unwrap_or(FieldType::String))
+            });
+            if own.columns.add(kind, plain.chain(mapped).collect())? {
+                let table = self.table_of(&own.columns);
+                own.table = table.map_err(|error| RecordError::Schema(error.to_string()))?;
+            }
+        }
+        Ok(Arc::clone(&own.table))
+    }
+
+    fn table_of(&self, columns: &SchemaColumns) -> Result<Arc<Table>, DeliveryError> {
+        table(&self.declared, columns.all(), &self.mapping).map(Arc::new)
+    }
+
+    fn admit(&self, record: &UserRecord) -> Result<(), RecordError> {
+        let root = record.object()?;
         let own = root.fields().filter(|(name, _)| !self.is_taken(name));
-        let mapped = self
-            .paths
-            .iter()
-            .filter_map(|column| Some((Cow::from(&column.name), column.path.find(root)?)));
+        let mapped = self.paths.iter().filter_map(|column| {
+            Some((
+                Cow::from(&column.name),
+                column.path.find(root, &record.parsed)?,
+            ))
+        });
         let fields: Vec<_> = own.chain(mapped).collect();
 
         let mut inference = self.inference.lock();
@@ -216,7 +288,7 @@ fn table(
     let inferred = inferred
         .columns
         .iter()
-        .map(|(name, kind)| kind.column(name));
+        .map(|(name, kind)| column_of(kind, name));
     let columns = declared.list().iter().cloned().chain(inferred);
     Table::of_columns(columns.collect(), &mapping)
 }

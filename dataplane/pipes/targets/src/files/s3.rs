@@ -54,7 +54,8 @@ impl S3Files {
                 (Format::Lines(added.into()), Compression::Gzip)
             }
             FileFormat::Parquet => {
-                let columns = ParquetColumns::open(pipe, settings, states).await?;
+                let columns =
+                    ParquetColumns::open(pipe, settings, states, connector.has_schemas).await?;
                 (Format::Parquet(columns.into()), Compression::Zstd)
             }
         };

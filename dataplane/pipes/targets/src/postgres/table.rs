@@ -10,6 +10,7 @@ use anabranch_pipes_records::mapping::{
 };
 use anabranch_pipes_records::{ChangeError, DeliveryError, RecordError, UserRecord};
 
+use super::change_times::{add_time, newer_rows};
 use super::columns::TableColumn;
 use super::event_fields::{EventColumn, EventFields};
 use crate::connection::quote;
@@ -28,6 +29,8 @@ pub(super) struct Table {
     key: Option<Key>,
     /// Set if the records are change events.
     event_fields: Option<EventFields>,
+    /// See [`Upsert::takes_items`].
+    pub takes_items: bool,
 }
 
 #[derive(Debug)]
@@ -99,6 +102,7 @@ impl Table {
             name: name.to_owned(),
             version: VERSIONS.fetch_add(1, Ordering::Relaxed),
             mapper,
+            takes_items: upsert.is_some_and(|upsert| upsert.takes_items),
             event_fields: event_key.map(|key| event_fields(&columns, key, mapping)),
             key,
             columns,
@@ -219,12 +223,20 @@ impl Table {
                 row.has_value = (0..self.columns.len())
                     .map(|index| key.columns.contains(&index))
                     .collect();
-                row.json = std::mem::take(&mut row.key);
-                return Ok(row);
+                row.json.clone_from(&row.key);
+                return self.with_time(row, record);
             }
         }
 
-        let mapped = self.mapper.row(record)?;
+        let mut mapped = self.mapper.row(record)?;
+        if self.takes_items {
+            // An item is whole. A column with a default may be the table's own, such as a serial number.
+            for (column, value) in self.columns.iter().zip(&mut mapped.values) {
+                if matches!(value, Value::Missing) && !column.has_default {
+                    *value = Value::Null;
+                }
+            }
+        }
         for (column, value) in self.columns.iter().zip(&mapped.values) {
             if matches!(value, Value::Text(text) if text.contains('\0')) {
                 let column = column.name.clone();
@@ -247,6 +259,13 @@ impl Table {
             .iter()
             .map(|name| Cow::Owned(name.to_string()))
             .collect();
+        self.with_time(row, record)
+    }
+
+    fn with_time(&self, mut row: Row, record: &UserRecord) -> Result<Row, RecordError> {
+        if self.takes_items {
+            add_time(record, &self.name, &row.key, &mut row.json)?;
+        }
         Ok(row)
     }
 
@@ -272,7 +291,8 @@ impl Table {
             // A statement can update a row only once.
             let mut keys = HashSet::new();
             let run = rows.iter().take_while(|row| {
-                let updates = matches!(row.change, Change::Upsert | Change::Update);
+                let updates =
+                    self.takes_items || matches!(row.change, Change::Upsert | Change::Update);
                 self.is_alike(first, row) && (!updates || keys.insert(&row.key))
             });
             let (run, rest) = rows.split_at(run.count());
@@ -320,6 +340,14 @@ impl Table {
 
     /// The statement for a run of rows. `source` is the expression with their JSON list.
     pub(super) fn sql(&self, rows: &[&Row], source: &str) -> String {
+        if !self.takes_items {
+            return self.write_all(rows, source);
+        }
+        let (clause, newer) = newer_rows(source);
+        clause + &self.write_all(rows, &newer)
+    }
+
+    fn write_all(&self, rows: &[&Row], source: &str) -> String {
         let table = &self.name;
         let key = self.key.as_ref().map_or(&[][..], |key| &key.columns);
         let mut names = vec![];

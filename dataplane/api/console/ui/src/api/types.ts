@@ -217,7 +217,7 @@ export type HottestKeys = {
   Keys: HotKey[];
 };
 
-export type Kind = 'DataStream' | 'StreamConsumer' | 'Queue' | 'Secret' | 'Pipe';
+export type Kind = 'DataStream' | 'StreamConsumer' | 'Queue' | 'ConfigMap' | 'Secret' | 'Pipe';
 
 export type Lag = {
   Records: number;
@@ -435,6 +435,8 @@ export type SearchOutput = {
   SearchedRecords: number;
   SearchedBytes: number;
   IncompleteRecords: number;
+  UnreadableRecords: number;
+  UnreadableReason?: string;
   MisroutedRecords: number;
   RemainingRecords: number;
   ReachedAt: number | null;

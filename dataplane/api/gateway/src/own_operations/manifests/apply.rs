@@ -11,7 +11,7 @@ use anabranch_wire::{Action, ApiError};
 use super::found::Found;
 use super::pipes::{Pipes, kind_of};
 use super::plan::{Plan, Subject, interrupted};
-use super::{about, check_no_owner, is_cluster};
+use super::{about, check_no_owner, formats, is_cluster};
 use crate::access::{Access, Target, denied};
 use crate::own_operations::pipe_catalog::api_error;
 use crate::request::errors::{in_use, validation};
@@ -25,6 +25,8 @@ pub(super) async fn apply(
 ) -> Result<ApplyManifestsOutput, ApiError> {
     let mut documents =
         Documents::parse(&input.manifests, &*services.status).map_err(validation)?;
+    let formats = formats::wanted(services, access.snapshot(), &documents);
+    let unused = formats::take_unused(&mut documents, &formats);
     let pipes = Pipes::open_for(services, access, &documents.names, "apply")?;
     let mut plan = Plan::new(services, access);
     let mut objects = Vec::new();
@@ -40,8 +42,19 @@ pub(super) async fn apply(
     }
     let has_changed = |it: &&AppliedObject| it.outcome != ApplyOutcome::Unchanged;
     let changed_resources = objects.iter().filter(has_changed).count();
+    formats::check(services, &documents, &formats).await?;
     if let Some(pipes) = &pipes {
         objects.extend(pipes.preview(&mut documents)?);
+    }
+    // The preview has not seen the formats that this call sets.
+    for object in objects
+        .iter_mut()
+        .filter(|it| it.outcome == ApplyOutcome::Unused)
+    {
+        let name = ObjectName::new(object.kind, &object.name);
+        if formats.iter().any(|format| format.names(&name)) {
+            object.outcome = ApplyOutcome::Created;
+        }
     }
     if input.create_only {
         check_all_are_new(&objects)?;
@@ -72,6 +85,7 @@ pub(super) async fn apply(
         let is_named = |name: &ObjectName| name.kind == object.kind && name.name == object.name;
         names.iter().position(is_named)
     });
+    objects.extend(unused);
     Ok(ApplyManifestsOutput { objects })
 }
 

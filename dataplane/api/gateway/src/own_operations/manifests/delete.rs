@@ -8,6 +8,7 @@ use anabranch_catalog::manifests::api::{
 };
 use anabranch_catalog::pipes::PipeCatalogError;
 use anabranch_consumers::{ConsumerLag, Kind as ConsumerKind};
+use anabranch_crds::Secrets;
 use anabranch_domain::catalog::{
     Change, DeleteQueue, DeleteStream, DeregisterConsumer, Queue, Stream,
 };
@@ -16,6 +17,7 @@ use anabranch_wire::{Action, ApiError};
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
+use super::formats::{self, StreamFormat};
 use super::found::{Found, Part, missing_target};
 use super::pipes::{Pipes, is_of_pipes};
 use super::plan::{Plan, Subject, interrupted};
@@ -40,9 +42,13 @@ pub(super) async fn delete(
     let pipes = Pipes::open_for(services, access, &names, "delete")?;
     let mut plan = Plan::new(services, access);
     let mut objects = Vec::new();
+    let is_deleted = |stream: &str| names.contains(&ObjectName::new(Kind::DataStream, stream));
+    let formats = formats::stored(services, access.snapshot(), is_deleted);
     for name in &names {
         let planned = match &pipes {
-            Some(pipes) if is_of_pipes(name.kind) => check_pipe_or_secret(pipes, name, &names),
+            Some(pipes) if is_of_pipes(name.kind) => {
+                check_pipe_or_secret(pipes, name, &names, &formats)
+            }
             _ => plan_deletion(services, access, &mut plan, name).await,
         };
         objects.push(DeletedObject {
@@ -57,7 +63,7 @@ pub(super) async fn delete(
         add_losses(services, access, &mut objects, &names).await;
         return Ok(DeleteManifestsOutput { objects });
     }
-    if let Some(pipes) = pipes {
+    if let Some(pipes) = &pipes {
         // The pipes come first.
         for (earlier, pipe) in objects.iter().enumerate() {
             if pipe.kind != Kind::Pipe {
@@ -70,14 +76,22 @@ pub(super) async fn delete(
         }
     }
     plan.commit().await?;
+    if let Some(pipes) = pipes {
+        // Any change removes the objects that only the deleted streams have named.
+        let removing = pipes.catalog.apply(Vec::new(), Secrets::new());
+        removing
+            .await
+            .map_err(|error| interrupted(api_error(error), objects.len()))?;
+    }
     Ok(DeleteManifestsOutput { objects })
 }
 
-/// A Secret is stored while a pipe names it, so it goes with the last of its pipes.
+/// A Secret is stored while a pipe or a stream names it, so it goes with the last of them. So does a `ConfigMap`.
 fn check_pipe_or_secret(
     pipes: &Pipes<'_>,
     object: &ObjectName,
     deleted: &[ObjectName],
+    formats: &[StreamFormat],
 ) -> Result<DeleteOutcome, ApiError> {
     let Some(stored) = pipes.find(object) else {
         return Ok(DeleteOutcome::NotFound);
@@ -86,11 +100,14 @@ fn check_pipe_or_secret(
     if object.kind == Kind::Pipe {
         return Ok(DeleteOutcome::Deleted);
     }
+    if let Some(user) = formats.iter().find(|it| it.names(object)) {
+        return Err(in_use(format!("the stream {} needs it", user.stream)));
+    }
     for pipe in &pipes.before.pipes {
         let name = &pipe.name;
         // A pipe that this release cannot read may name any Secret.
         let may_use = pipe.desired.as_ref().map_or(true, |desired| {
-            desired.secret_names().contains(&object.name.as_str())
+            desired.secret_names().contains(&object.key().as_str())
         });
         if may_use && !deleted.contains(&ObjectName::new(Kind::Pipe, name)) {
             return Err(in_use(format!("the pipe {name} needs it")));
@@ -108,7 +125,7 @@ async fn plan_deletion<'a>(
     let action = match object.kind {
         Kind::Queue => Action::DeleteQueue,
         Kind::StreamConsumer => Action::DeregisterStreamConsumer,
-        Kind::DataStream | Kind::Secret | Kind::Pipe => Action::DeleteStream,
+        Kind::DataStream | Kind::ConfigMap | Kind::Secret | Kind::Pipe => Action::DeleteStream,
     };
     let Some(found) = Found::named(access.snapshot(), object) else {
         access.require(action.permission(), &missing_target(access, object))?;

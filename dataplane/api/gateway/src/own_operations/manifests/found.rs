@@ -48,7 +48,7 @@ impl<'a> Found<'a> {
                 let part = Part::Queue(queue);
                 Some(Self { stream, part })
             }
-            Kind::Secret | Kind::Pipe => None,
+            Kind::ConfigMap | Kind::Secret | Kind::Pipe => None,
         }
     }
 
@@ -64,7 +64,7 @@ impl<'a> Found<'a> {
                     .collect()
             }
             Kind::Queue => stream.queues.values().map(Part::Queue).map(found).collect(),
-            Kind::Secret | Kind::Pipe => Vec::new(),
+            Kind::ConfigMap | Kind::Secret | Kind::Pipe => Vec::new(),
         }
     }
 
@@ -138,7 +138,9 @@ pub(super) const fn describing(kind: Kind) -> Action {
     match kind {
         Kind::StreamConsumer => Action::DescribeStreamConsumer,
         Kind::Queue => Action::DescribeQueue,
-        Kind::DataStream | Kind::Secret | Kind::Pipe => Action::DescribeStreamSummary,
+        Kind::DataStream | Kind::ConfigMap | Kind::Secret | Kind::Pipe => {
+            Action::DescribeStreamSummary
+        }
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) fn get(
     let after = input.next_token.as_deref().unwrap_or_default();
     if let Some(pipes) = pipes {
         let names = pipes.names(kind).into_iter();
-        let later = names.filter(|name| name.as_str() > after);
+        let later = names.filter(|name| *name > after);
         return Ok(page(
             later.filter_map(|name| pipes.find(&ObjectName::new(kind, name))),
         ));

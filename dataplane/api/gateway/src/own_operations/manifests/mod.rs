@@ -11,6 +11,7 @@
 
 mod apply;
 mod delete;
+mod formats;
 mod found;
 mod get;
 mod permissions;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anabranch_catalog::manifests::api::{AppliedObject, Kind, ObjectName, StoredObject};
-use anabranch_catalog::manifests::{Documents, MANIFEST_DIRECTORY};
+use anabranch_catalog::manifests::{Documents, MANIFEST_DIRECTORY, RecordFormat};
 use anabranch_catalog::pipes::api::{PipeManifest, portable};
 use anabranch_catalog::pipes::{Applied, ApplyOutcome, PipeCatalog, Preview};
 use anabranch_wire::ApiError;
@@ -22,7 +22,7 @@ pub(super) struct Pipes<'a> {
 }
 
 pub(super) const fn is_of_pipes(kind: Kind) -> bool {
-    matches!(kind, Kind::Pipe | Kind::Secret)
+    matches!(kind, Kind::Pipe | Kind::Secret | Kind::ConfigMap)
 }
 
 impl<'a> Pipes<'a> {
@@ -57,14 +57,20 @@ impl<'a> Pipes<'a> {
     }
 
     /// The names of all objects of one kind, sorted.
-    pub(super) fn names(&self, kind: Kind) -> Vec<&String> {
+    pub(super) fn names(&self, kind: Kind) -> Vec<&str> {
         let mut names: Vec<_> = if kind == Kind::Pipe {
-            self.before.pipes.iter().map(|it| &it.name).collect()
-        } else {
             self.before
-                .secrets
-                .union(&self.before.file_secrets)
+                .pipes
+                .iter()
+                .map(|it| it.name.as_str())
                 .collect()
+        } else {
+            let keys = self.before.secrets.union(&self.before.file_secrets);
+            let names = keys.filter_map(|key| match RecordFormat::config_map_name(key) {
+                None if kind == Kind::Secret => Some(key.as_str()),
+                name => name.filter(|_| kind == Kind::ConfigMap),
+            });
+            names.collect()
         };
         names.sort_unstable();
         names
@@ -146,10 +152,10 @@ fn reset_warning(object: &ObjectName, before: &Preview, after: &Preview) -> Opti
 }
 
 pub(super) fn kind_of(applied: &Applied) -> Kind {
-    if applied.kind == "pipe" {
-        Kind::Pipe
-    } else {
-        Kind::Secret
+    match applied.kind.as_str() {
+        "pipe" => Kind::Pipe,
+        "configmap" => Kind::ConfigMap,
+        _ => Kind::Secret,
     }
 }
 
@@ -163,10 +169,11 @@ fn find(pipes: &Preview, object: &ObjectName) -> Option<StoredObject> {
         owner: None,
         error: None,
     };
-    if object.kind == Kind::Secret {
-        let is_in_file = pipes.file_secrets.contains(name);
+    if object.kind != Kind::Pipe {
+        let key = object.key();
+        let is_in_file = pipes.file_secrets.contains(&key);
         stored.owner = is_in_file.then(|| MANIFEST_DIRECTORY.to_owned());
-        return (is_in_file || pipes.secrets.contains(name)).then_some(stored);
+        return (is_in_file || pipes.secrets.contains(&key)).then_some(stored);
     }
     let pipe = pipes.pipes.iter().find(|it| it.name == *name)?;
     if pipes.file_pipes.contains(name) {

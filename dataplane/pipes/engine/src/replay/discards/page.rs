@@ -15,6 +15,7 @@ use super::recall::{Discards, Recalled, RecordPlace};
 use crate::configured::ConfiguredPipe;
 use crate::model::intake::Intake;
 use crate::progress::journal::STORE_INTERVAL;
+use crate::run::format::format_for;
 use crate::run::services::Services;
 use crate::state::pipe_state::PipeState;
 
@@ -86,7 +87,7 @@ pub(crate) async fn page(
             .map_err(|error| error.to_string())?,
         None => Arc::clone(own),
     };
-    let intake = Arc::new(Intake::of_manifest(pipe)?);
+    let intake = Arc::new(Intake::of_manifest(pipe, format_for(&**own, pipe).await?)?);
     let discards = Discards::load(state, pipe, &services, &intake, query.handled.before).await?;
 
     let waiting = query.handled.before..i64::MAX;

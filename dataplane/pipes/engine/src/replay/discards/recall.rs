@@ -164,6 +164,8 @@ impl Recall<'_> {
                 (_, None) => break,
             };
             if let Some(record) = cursor.next(self.loaded).await? {
+                // A record that was skipped for its schema stays undecoded.
+                let _ = self.loaded.intake.fetch_schemas(&record.data).await;
                 self.take(&cursor.shard, record);
                 self.cursor = Some(cursor);
             } else {

@@ -237,7 +237,7 @@ impl Replayer<'_> {
                         result.skipped.insert(letter.id);
                     }
                 } else {
-                    window.add(decode(&self.run, letter, &mut unreadable));
+                    window.add(decode(&self.run, letter, &mut unreadable).await);
                 }
                 if is_last {
                     break;
@@ -301,7 +301,7 @@ impl Replayer<'_> {
         let time = self.order.until..self.run.services.now() + CLOCK_MARGIN;
         let mut letters = self.read(discards, time, None);
         while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
-            remove(shards, &decode(&self.run, letter, &mut 0));
+            remove(shards, &decode(&self.run, letter, &mut 0).await);
         }
         Ok(())
     }
@@ -437,8 +437,12 @@ impl Replayer<'_> {
 }
 
 /// The user records of a dead letter. The steps that the letter has not been through are done now.
-fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
+async fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
     let DeadLetter { records, stage, .. } = letter;
+    for record in records.iter().filter(|_| !stage.is_decoded) {
+        // A replay waits for no schema. It rejects the record again.
+        let _ = run.intake.fetch_schemas(&record.data).await;
+    }
     let mut decoded: Vec<Decoded> = records
         .into_iter()
         .flat_map(|record| {
@@ -455,6 +459,7 @@ fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
         .collect();
     for Decoded { record, .. } in &mut decoded {
         record.is_transformed = stage.is_transformed;
+        record.has_base64 = !stage.is_transformed && run.intake.writes_base64();
     }
     decoded
 }

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import runpy
 import subprocess
 import tarfile
@@ -12,6 +11,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from pipes.programs import TESTS, Function
+from pipes.stand_ins import as_bytes
 
 from harness import kinesis as k
 from harness.ports import free_port
@@ -60,9 +60,9 @@ def on_this_machine(name: str, replacements: dict[str, str], files: dict[str, st
         yield k.client(server)
 
 
-def put(kinesis, stream: str, records: Iterable[tuple[str, dict]]) -> int:
-    """Put JSON documents with their partition keys. Returns their number."""
-    entries = [{"PartitionKey": key, "Data": json.dumps(document).encode()} for key, document in records]
+def put(kinesis, stream: str, records: Iterable[tuple[str, dict | bytes]]) -> int:
+    """Put JSON documents, or bytes, with their partition keys. Returns their number."""
+    entries = [{"PartitionKey": key, "Data": as_bytes(document)} for key, document in records]
 
     def is_accepted(left: list[dict]) -> bool:
         """A cluster throttles puts beyond the capacity of a shard."""

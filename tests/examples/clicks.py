@@ -7,13 +7,19 @@ from __future__ import annotations
 
 import csv
 import gzip
+import io
+import json
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import datetime
 from pipes.programs import Postgres
 from threading import Thread
 
-from examples.application import BATCH, EXAMPLES, dataset, load, on_this_machine, put
+import fastavro
+import yaml
+
+from examples.application import BATCH, EXAMPLES, dataset, load, manifests_of, on_this_machine, put
 from harness.kinesis import eventually
 
 TABLE = (EXAMPLES / "clicks/schema.sql").read_text()
@@ -34,6 +40,15 @@ def clicks() -> list[tuple[str, dict]]:
     return [(row["session_id"], row) for row in sorted(rows, key=lambda row: row["timestamp"])]
 
 
+def as_avro(rows: list[tuple[str, dict]]) -> Iterator[tuple[str, bytes]]:
+    """What a producer makes of the clicks, with the schema in the manifests."""
+    config_map = next(yaml.safe_load_all(manifests_of("clicks", {})))
+    schema = fastavro.parse_schema(json.loads(config_map["data"]["click.avsc"]))
+    for key, row in rows:
+        fastavro.schemaless_writer(data := io.BytesIO(), schema, row | {"timestamp": datetime.fromisoformat(row["timestamp"])})
+        yield key, data.getvalue()
+
+
 @contextmanager
 def dashboard(database: Postgres) -> Iterator[str]:
     """Gives the address of the page."""
@@ -48,7 +63,7 @@ def run(serve=on_this_machine, seconds: float = 20) -> tuple[list[str], list[tup
         database.query(TABLE)
         with serve("clicks", {"postgresql://app@database/app": database.url}) as kinesis, dashboard(database) as url:
             print(f"Open {url}\n", flush=True)
-            data, start = clicks(), time.monotonic()
+            data, start = list(as_avro(clicks())), time.monotonic()
             for first in range(0, len(data), BATCH):
                 time.sleep(max(0, start + seconds * first / len(data) - time.monotonic()))
                 put(kinesis, "clicks", data[first : first + BATCH])

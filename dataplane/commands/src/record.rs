@@ -119,7 +119,8 @@ impl RecordStyle<'_> {
             let hint =
                 format!("hint: a record is encoded with {encoding}; --decode prints its content");
             HINT.call_once(|| print_message(&hint));
-        } else if str::from_utf8(record.data.as_ref()).is_err() || record.data.as_ref().contains(&0)
+        } else if self.output == Output::Text
+            && (str::from_utf8(record.data.as_ref()).is_err() || record.data.as_ref().contains(&0))
         {
             HINT.call_once(|| {
                 print_message(

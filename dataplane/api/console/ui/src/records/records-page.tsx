@@ -98,6 +98,12 @@ function Status({ search, criteria }: { search: RunningSearch; criteria: Criteri
             · {plural(progress.incomplete, 'record')} searched only in part: too large or damaged
           </span>
         )}
+        {progress.unreadable > 0 && (
+          <span class="text-Warning">
+            {' '}
+            · {plural(progress.unreadable, 'record')} could not be read: {progress.unreadableReason}
+          </span>
+        )}
         {progress.misrouted > 0 && <> · {plural(progress.misrouted, 'aggregate')} left out: resent by the KPL</>}
       </div>
       {isRunning && !isNewest && (

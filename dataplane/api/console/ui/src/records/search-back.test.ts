@@ -24,6 +24,7 @@ async function search(times: number[], nth: number, rounds: number, Until?: numb
       SearchedRecords: next - start,
       SearchedBytes: 0,
       IncompleteRecords: 0,
+      UnreadableRecords: 0,
       MisroutedRecords: 0,
       RemainingRecords: end - next,
       ReachedAt: next > start ? (times[next - 1] ?? null) : null,

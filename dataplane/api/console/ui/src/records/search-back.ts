@@ -48,6 +48,8 @@ export async function* searchBack(
       records: [...progress.records, ...period.records.toReversed()],
       searched: progress.searched + period.searched,
       incomplete: progress.incomplete + period.incomplete,
+      unreadable: progress.unreadable + period.unreadable,
+      unreadableReason: progress.unreadableReason ?? period.unreadableReason,
       misrouted: progress.misrouted + period.misrouted,
       remaining: isAtEnd ? 0 : Math.max(0, progress.remaining - period.searched),
       reachedAt: isAtEnd ? null : start,
@@ -61,7 +63,14 @@ export async function* searchBack(
 
 /** `null` if the period has more than `mostRecords` records, or too many matches. Without that limit, it is never given up. */
 async function searchPeriod(input: SearchInput, mostRecords: number | null, ask: Ask) {
-  const period = { records: [] as FoundRecord[], searched: 0, incomplete: 0, misrouted: 0 };
+  const period = {
+    records: [] as FoundRecord[],
+    searched: 0,
+    incomplete: 0,
+    misrouted: 0,
+    unreadable: 0,
+    unreadableReason: undefined as string | undefined,
+  };
   let page: SearchOutput | null = null;
   do {
     // oxlint-disable-next-line no-await-in-loop -- Each page needs the cursor of the last one.
@@ -69,6 +78,8 @@ async function searchPeriod(input: SearchInput, mostRecords: number | null, ask:
     period.records.push(...page.Records);
     period.searched += page.SearchedRecords;
     period.incomplete += page.IncompleteRecords;
+    period.unreadable += page.UnreadableRecords;
+    period.unreadableReason ??= page.UnreadableReason;
     period.misrouted += page.MisroutedRecords;
     const isTooLong = period.records.length >= MOST_MATCHES || period.searched + page.RemainingRecords > (mostRecords ?? 0);
     if (mostRecords !== null && isTooLong && !page.IsAtEnd) return null;

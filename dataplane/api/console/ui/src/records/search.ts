@@ -8,6 +8,9 @@ export type Progress = {
   searched: number;
   /** Records that are too large or too damaged to be searched to their ends. */
   incomplete: number;
+  /** The records that could not be decoded, and why the first one could not. */
+  unreadable: number;
+  unreadableReason?: string;
   /** Aggregated records that the KPL has sent again after a split. */
   misrouted: number;
   remaining: number;
@@ -20,6 +23,7 @@ export const NOTHING: Progress = {
   records: [],
   searched: 0,
   incomplete: 0,
+  unreadable: 0,
   misrouted: 0,
   remaining: 0,
   reachedAt: null,
@@ -38,6 +42,8 @@ async function step(search: SearchInput, before: Progress, cancel: AbortSignal):
     records: [...before.records, ...result.Records],
     searched: before.searched + result.SearchedRecords,
     incomplete: before.incomplete + result.IncompleteRecords,
+    unreadable: before.unreadable + result.UnreadableRecords,
+    unreadableReason: before.unreadableReason ?? result.UnreadableReason,
     misrouted: before.misrouted + result.MisroutedRecords,
     remaining: result.RemainingRecords,
     reachedAt: result.ReachedAt ?? before.reachedAt,

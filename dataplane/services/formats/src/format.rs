@@ -20,8 +20,8 @@ use crate::avro::container::Container;
 use crate::error::Decoding;
 use crate::framing::no_header;
 use crate::protobuf::is_protobuf_file;
-use crate::schema::{Body, Schema};
-use crate::{DecodeError, EncodeError, FieldType, SchemaError, SchemaId};
+use crate::schema::{Body, Decoded, Schema};
+use crate::{DecodeError, EncodeError, SchemaError, SchemaId};
 
 /// The most schemas of a registry. None is dropped, because a caller may be about to decode with it.
 const SCHEMAS_MAX: usize = 10_000;
@@ -47,15 +47,6 @@ pub struct Format {
     by_id: RwLock<BTreeMap<SchemaId, Arc<Schema>>>,
     failures: Mutex<BTreeMap<SchemaId, (Instant, SchemaError)>>,
     of_containers: Mutex<HashMap<Vec<u8>, Arc<Schema>>>,
-}
-
-/// The content of a record.
-#[derive(Debug)]
-pub struct Decoded {
-    /// JSON texts. Only a container file has another number than one.
-    pub documents: Vec<Bytes>,
-    /// The type of the documents. `None` for JSON.
-    pub kind: Option<Arc<FieldType>>,
 }
 
 impl Format {

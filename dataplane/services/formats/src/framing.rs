@@ -6,38 +6,18 @@
 //! SingleObject    C3 01 │ fingerprint: 8 bytes, little-endian │ body
 //! ```
 
-use std::fmt;
-
 use anabranch_crds::data_stream::Framing;
 use anabranch_wire::content::{EXPANDED_BYTES_MAX, expand};
 use bytes::Bytes;
 use flate2::bufread::ZlibDecoder;
 use uuid::Uuid;
 
-use crate::DecodeError;
+use crate::{DecodeError, SchemaId};
 
 const GLUE_BYTES: usize = 18;
 const GLUE_ZLIB: u8 = 5;
 
-/// What a header calls the schema of its record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SchemaId {
-    Confluent(u32),
-    Glue(Uuid),
-    /// CRC-64-AVRO of the canonical form.
-    Fingerprint(u64),
-}
-
 impl SchemaId {
-    /// Parses an ID of a registry, as in the name of a file.
-    pub fn parse(framing: Framing, text: &str) -> Option<Self> {
-        match framing {
-            Framing::Confluent => text.parse().ok().map(Self::Confluent),
-            Framing::Glue => text.parse().ok().map(Self::Glue),
-            Framing::None | Framing::SingleObject | Framing::Container => None,
-        }
-    }
-
     /// `None` if the framing has no ID, or `data` lacks its header.
     pub(crate) fn of(framing: Framing, data: &[u8]) -> Option<Self> {
         Some(match (framing, data) {
@@ -76,16 +56,6 @@ impl SchemaId {
             Self::Confluent(id) => [&[0][..], &id.to_be_bytes()].concat(),
             Self::Glue(id) => [&[3, 0][..], id.as_bytes()].concat(),
             Self::Fingerprint(id) => [&[0xC3, 1][..], &id.to_le_bytes()].concat(),
-        }
-    }
-}
-
-impl fmt::Display for SchemaId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Confluent(id) => id.fmt(f),
-            Self::Glue(id) => id.fmt(f),
-            Self::Fingerprint(id) => write!(f, "with the fingerprint {id:016x}"),
         }
     }
 }

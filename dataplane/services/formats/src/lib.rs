@@ -20,11 +20,14 @@ mod format_test;
 mod framing;
 mod protobuf;
 mod schema;
+mod schema_id;
 mod served;
 mod writer;
 
 pub use error::{DecodeError, EncodeError, SchemaError};
 pub use field_type::{FieldType, FieldTypes};
-pub use format::{Decoded, Encoder, Format, SchemaSource};
-pub use framing::{SchemaId, after_glue_header};
+pub use format::{Encoder, Format, SchemaSource};
+pub use framing::after_glue_header;
+pub use schema::Decoded;
+pub use schema_id::SchemaId;
 pub use served::{FormatObjects, Formats, Registries};

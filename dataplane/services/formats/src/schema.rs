@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::api::Files;
 use crate::error::{Decoding, misfit};
 use crate::writer::{Input, Writer};
-use crate::{Decoded, FieldType, SchemaError, avro, protobuf};
+use crate::{FieldType, SchemaError, avro, protobuf};
 
 #[derive(Debug)]
 pub(crate) struct Schema {
@@ -21,6 +21,15 @@ pub(crate) struct Schema {
 pub(crate) enum Body {
     Avro(avro::Schema),
     Protobuf(protobuf::Schema),
+}
+
+/// The content of a record.
+#[derive(Debug)]
+pub struct Decoded {
+    /// JSON texts. Only a container file has another number than one.
+    pub documents: Vec<Bytes>,
+    /// The type of the documents. `None` for JSON.
+    pub kind: Option<Arc<FieldType>>,
 }
 
 impl Schema {

@@ -28,7 +28,8 @@ HARMLESS = {
     "has(self.stream) != has(self.s3)",
     "!(has(self.username) && has(self.apiKey)) && !(has(self.aws) && (has(self.username) || has(self.apiKey)))",
     "!(has(self.upsert) && has(self.indexDate))",
-    # It came with this value of `decode`.
+    # They came with these values of `decode`.
+    "!has(self.decode) || self.decode != 'DynamoDB' || !has(self.to.opensearch) || !has(self.to.opensearch.upsert)",
     "!has(self.decode) || self.decode != 'Debezium' || has(self.to.postgresql) && has(self.to.postgresql.upsert) || "
     "has(self.to.opensearch) && has(self.to.opensearch.upsert)",
     # Releases without `source` require `stream`.

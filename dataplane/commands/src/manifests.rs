@@ -154,7 +154,7 @@ impl Documents {
                     }
                 }
                 Ok(Kind::Pipe | Kind::Secret | Kind::ConfigMap) if kubectl.is_some() => {
-                    for_kubectl.push(document)
+                    for_kubectl.push(document);
                 }
                 Ok(_) => for_server.push(document),
                 Err(_) if kubectl.is_some() && may_pass(&document) => for_kubectl.push(document),

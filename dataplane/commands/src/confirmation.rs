@@ -47,5 +47,6 @@ pub(crate) fn ask(question: &str) -> io::Result<bool> {
 
 /// The question before a retention is shortened to `hours`.
 pub(crate) fn shorter_retention(stream: &str, hours: u64) -> String {
-    format!("delete the records of {stream} that are older than {hours} hours, for good?")
+    let age = crate::table::counted(hours, "hour");
+    format!("delete the records of {stream} that are older than {age}, for good?")
 }

@@ -357,7 +357,7 @@ def test_a_key_sees_only_the_queues_that_it_may_describe(tmp_path):
         k.wait_active(kinesis, "orders")
         queue = Queue.create(kinesis, "orders", QueueAttributes=dead_after(1))
         add_dead_letters(queue, 1)
-        for key, allowed in (("admin", [4]), ("viewer", [0]), ("producer", [])):
+        for key, allowed in (("admin", [6]), ("viewer", [0]), ("producer", [])):
             details = json.loads(output(server, "status", "orders", "-o", "json", key=key))
             assert [len(it["Allowed"]) for it in details["Queues"]] == allowed
             assert any("AcknowledgeDeadLetterQueueRecords" in it["Allowed"] for it in details["Queues"]) == (key == "admin")

@@ -228,7 +228,15 @@ impl crate::State {
         } else {
             StatusCode::UNAUTHORIZED
         };
+        // Whether the user has the permission for any stream. The name is known only when a form is sent.
+        let may = |action: &str| {
+            caller.is_some_and(|caller| {
+                caller.is_unlimited_in(account.id) || caller.actions().any(|it| it.matches(action))
+            })
+        };
         let session = json!({
+            "MayCreateStreams": may("kinesis:CreateStream"),
+            "MayUpdatePipes": may("anabranch:UpdatePipe"),
             "User": caller.map(|caller| caller.user_arn().as_str()),
             "IsAnonymous": gateway.authenticator.anonymous_caller().is_some(),
             "IsLimited": caller.is_none_or(|caller| !caller.is_unlimited_in(account.id)),

@@ -55,6 +55,7 @@ pub async fn describe_stream(
         KeyNames::Hidden
     };
     let hottest_keys = hottest_keys(sources, stream, &shards, key_names).await;
+    let closed = stream.shards.values().filter(|it| it.status.is_closed());
     StreamDetails {
         now: sources.now.as_millis(),
         stream: status,
@@ -64,6 +65,8 @@ pub async fn describe_stream(
         problems,
         limits: traffic::limits(&sources.limits(stream)),
         shards,
+        closed_shards: closed.map(|shard| shard.id.to_string()).collect(),
+        purged_at: stream.purge.as_ref().map(|purge| purge.time.as_millis()),
         consumers,
         pipes,
         hottest_keys,

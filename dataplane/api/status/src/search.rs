@@ -319,12 +319,15 @@ fn start(from: &Value, shard: Option<ShardId>) -> Result<ReadFrom, SearchError> 
                 .ok()
                 .and_then(|given| given.number())
                 .ok_or_else(|| invalid(explanation))?;
-            if shard.is_some() {
-                Ok(ReadFrom::Ordinal(number.ordinal()))
-            } else {
-                Err(invalid(
+            match shard {
+                Some(shard) if shard == number.shard() => Ok(ReadFrom::Ordinal(number.ordinal())),
+                Some(shard) => Err(SearchError::Invalid(format!(
+                    "The sequence number belongs to {}, and not to {shard}.",
+                    number.shard()
+                ))),
+                None => Err(invalid(
                     "A sequence number belongs to one shard: set ShardId.",
-                ))
+                )),
             }
         }
     }

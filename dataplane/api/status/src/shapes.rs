@@ -207,6 +207,12 @@ pub struct StreamDetails {
     pub limits: Limits,
     /// The open shards, by hash key.
     pub shards: Vec<ShardStatus>,
+    /// The IDs of the closed shards that have not expired.
+    #[serde(default)]
+    pub closed_shards: Vec<String>,
+    /// The time before which the last purge has removed the records.
+    #[serde(default)]
+    pub purged_at: Option<u64>,
     pub consumers: Vec<Consumer>,
     pub pipes: Vec<Pipe>,
     pub autoscaling: Option<Autoscaling>,

@@ -24,10 +24,12 @@ use serde::Deserialize;
 
 use super::{OwnOperation, find_stream, pipes};
 use crate::access::Access;
+use crate::access::kinesis::ASSOCIATE_STREAMS_WITH_QUEUE;
 use crate::services::{Services, outlast_election};
 
 /// The operations of Kinesis that the console offers.
-const OFFERED: [Action; 6] = [
+const OFFERED: [Action; 7] = [
+    Action::DeleteStream,
     Action::GetRecords,
     Action::PutRecord,
     Action::SplitShard,
@@ -36,8 +38,21 @@ const OFFERED: [Action; 6] = [
     Action::ListStreamConsumers,
 ];
 
-/// Those that it offers for a queue.
-const OFFERED_FOR_QUEUES: [Action; 4] = [
+/// Each of these lets the form of a stream change something.
+const EDITS: [Action; 7] = [
+    Action::AddTagsToStream,
+    Action::DecreaseStreamRetentionPeriod,
+    Action::IncreaseStreamRetentionPeriod,
+    Action::StartStreamEncryption,
+    Action::UpdateMaxRecordSize,
+    Action::UpdateShardCount,
+    Action::UpdateStreamMode,
+];
+
+/// The operations that the console offers for a queue.
+const OFFERED_FOR_QUEUES: [Action; 6] = [
+    Action::DeleteQueue,
+    Action::UpdateQueue,
     Action::AcknowledgeDeadLetterQueueRecords,
     Action::ReceiveDeadLetterQueueRecords,
     Action::RestoreDeadLetterQueueRecords,
@@ -329,6 +344,15 @@ fn allowed(access: &Access<'_>, stream: &str, pipes: &[Pipe]) -> Vec<String> {
     }
     if access.may_on_stream(Action::DeleteStream, stream) {
         allowed.push("PurgeStream".to_owned());
+    }
+    if EDITS.iter().any(|it| access.may_on_stream(*it, stream)) {
+        allowed.push("EditStream".to_owned());
+    }
+    let source = access.stream_named(stream);
+    if access.may(ASSOCIATE_STREAMS_WITH_QUEUE, &source)
+        && access.may(Action::CreateQueue.permission(), &access.new_queue(source))
+    {
+        allowed.push(Action::CreateQueue.name().to_owned());
     }
     allowed
 }

@@ -25,8 +25,8 @@ pub(super) fn omission(desired: &DesiredStream, change: &Change) -> Option<&'sta
 pub(super) fn loss(change: &Change, stream: &Stream) -> Option<String> {
     match change {
         Change::DecreaseRetention(decrease) => Some(format!(
-            "The shorter retention deletes the records that are older than {} hours. They were kept for {} hours.",
-            decrease.hours, stream.retention_hours
+            "The shorter retention deletes the records that are older than {} hour{}. They were kept for {} hours.",
+            decrease.hours, if decrease.hours == 1 { "" } else { "s" }, stream.retention_hours
         )),
         Change::StopStreamEncryption(_) => Some("New records are stored unencrypted.".to_owned()),
         Change::DeleteResourcePolicy(_) => Some(

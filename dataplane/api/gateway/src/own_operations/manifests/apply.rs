@@ -9,7 +9,7 @@ use anabranch_domain::Timestamp;
 use anabranch_wire::{Action, ApiError};
 
 use super::found::Found;
-use super::pipes::{Pipes, kind_of};
+use super::pipes::{Pipes, kind_of, warn_of_left_letters};
 use super::plan::{Plan, Subject, interrupted};
 use super::{about, check_no_owner, formats, is_cluster};
 use crate::access::{Access, Target, denied};
@@ -45,6 +45,7 @@ pub(super) async fn apply(
     formats::check(services, &documents, &formats).await?;
     if let Some(pipes) = &pipes {
         objects.extend(pipes.preview(&mut documents)?);
+        warn_of_left_letters(services, access, &mut objects).await;
     }
     // The preview has not seen the formats that this call sets.
     for object in objects

@@ -29,7 +29,7 @@ use crate::request::errors::{in_use, validation};
 use crate::services::Services;
 
 /// How long a dry run waits for the backlog of a queue, and for the lists of pipes and applications.
-const MEASURE_TIMEOUT: Duration = Duration::from_secs(3);
+pub(super) const MEASURE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn delete(
     services: &Services,
@@ -208,9 +208,21 @@ async fn add_losses(
     deleted: &[ObjectName],
 ) {
     let mut pipes = Some(Vec::new());
-    if objects.iter().any(|it| it.kind == Kind::DataStream) {
+    if (objects.iter()).any(|it| matches!(it.kind, Kind::DataStream | Kind::Pipe)) {
         let listed = timeout(MEASURE_TIMEOUT, list_pipes(services, access)).await;
         pipes = listed.ok().and_then(Result::ok).map(|it| it.pipes);
+    }
+    for object in objects.iter_mut().filter(|it| it.kind == Kind::Pipe) {
+        let pipe = pipes
+            .iter()
+            .flatten()
+            .find(|it| it.pipe_name == object.name);
+        let count = pipe.and_then(|pipe| pipe.dead_letters.as_ref()?.count);
+        object
+            .losses
+            .extend(count.filter(|count| *count > 0).map(|count| {
+                format!("Dead letters that can no longer be listed or replayed: {count}.")
+            }));
     }
     if let Some(pipes) = &mut pipes {
         pipes.retain(|pipe| !deleted.contains(&ObjectName::new(Kind::Pipe, &pipe.pipe_name)));
@@ -240,7 +252,7 @@ async fn add_losses_of(
         } else {
             "The values of the Secret are lost."
         };
-        object.losses = vec![loss.to_owned()];
+        object.losses.insert(0, loss.to_owned());
         return;
     };
     object.losses = match found.part {

@@ -7,11 +7,14 @@ use anabranch_catalog::manifests::{Documents, MANIFEST_DIRECTORY, RecordFormat};
 use anabranch_catalog::pipes::api::{PipeManifest, portable};
 use anabranch_catalog::pipes::{Applied, ApplyOutcome, PipeCatalog, Preview};
 use anabranch_wire::ApiError;
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::time::timeout;
 
+use super::delete::MEASURE_TIMEOUT;
 use super::{about, check_no_owner};
 use crate::access::Access;
 use crate::own_operations::pipe_catalog::api_error;
+use crate::own_operations::pipes::list as list_pipes;
 use crate::request::errors::validation;
 use crate::services::Services;
 
@@ -149,6 +152,32 @@ fn reset_warning(object: &ObjectName, before: &Preview, after: &Preview) -> Opti
     Some(format!(
         "The new start (spec.from) resets the pipe to {from}{exception}. {consequence}"
     ))
+}
+
+/// Warns of each pipe whose dead letters would be left behind in its earlier `onFailure`.
+pub(super) async fn warn_of_left_letters(
+    services: &Services,
+    access: &Access<'_>,
+    objects: &mut [AppliedObject],
+) {
+    let on_failure =
+        |manifest: &Option<Value>| manifest.as_ref()?.pointer("/spec/onFailure").cloned();
+    for object in objects.iter_mut().filter(|it| it.kind == Kind::Pipe) {
+        let before = on_failure(&object.current);
+        if before.is_none() || before == on_failure(&object.manifest) {
+            continue;
+        }
+        let Ok(Ok(listed)) = timeout(MEASURE_TIMEOUT, list_pipes(services, access)).await else {
+            return;
+        };
+        let pipe = listed.pipes.iter().find(|it| it.pipe_name == object.name);
+        let letters = pipe.and_then(|pipe| pipe.dead_letters.as_ref());
+        // Discarded records are in the source, and stay listed.
+        let count = letters.and_then(|it| it.count?.checked_sub(it.discarded));
+        object.warnings.extend(count.filter(|count| *count > 0).map(|count| {
+            format!("The pipe lists and replays only the dead letters in its current spec.onFailure. Dead letters in the earlier one: {count}.")
+        }));
+    }
 }
 
 pub(super) fn kind_of(applied: &Applied) -> Kind {

@@ -1,12 +1,13 @@
 /** What all screens share, and which screen an address shows. */
 
-import { useEffect } from 'preact/hooks';
-import { isSignedIn, isUnreachable, loadSession, session } from './api/client';
+import { useQuery } from '@tanstack/preact-query';
+import { answeredAt, isSignedIn, isUnreachable, loadSession, session } from './api/client';
 import { AutoscalerPage } from './autoscaler/autoscaler-page';
 import { Heading } from './components/heading';
 import { AllConsumersPage } from './consumers/all-consumers-page';
 import { AllPipesPage } from './consumers/all-pipes-page';
 import { ConsumersPage } from './consumers/consumers-page';
+import { moment } from './format';
 import { TaskDialog, TaskReport } from './manage/task-dialog';
 import { PodsPage } from './pods/pods-page';
 import { QueuesPage } from './queues/queues-page';
@@ -18,24 +19,19 @@ import { StreamPage } from './stream/stream-page';
 import { StreamsPage } from './streams/streams-page';
 import { TopBar } from './top-bar';
 
-const RETRY_MS = 2000;
-
 export function App() {
-  const isKnown = session.value !== null;
-  useEffect(() => {
-    if (isKnown) return;
-    let timer = 0;
-    const load = () => loadSession().catch(() => (timer = window.setTimeout(load, RETRY_MS)));
-    void load();
-    return () => window.clearTimeout(timer);
-  }, [isKnown]);
-
+  useQuery({ queryKey: ['session'], queryFn: () => loadSession().then(() => null), staleTime: Infinity });
   const isAllowed = session.value !== null && isSignedIn(session.value);
   return (
     <>
       {isAllowed && <TopBar session={session.value!} />}
       <div role="status">
-        {isUnreachable.value && <p class="connection">The server does not answer. This page continues as soon as it does.</p>}
+        {isUnreachable.value && (
+          <p class="connection">
+            The server does not answer.{answeredAt !== null && ` This page shows the state of ${moment(answeredAt)}.`} It continues as
+            soon as the server does.
+          </p>
+        )}
       </div>
       {session.value && (
         <main>

@@ -8,7 +8,14 @@ import './styles/stream.css';
 import './styles/consumers.css';
 import './styles/records.css';
 import './styles/manage.css';
+import { QueryClientProvider } from '@tanstack/preact-query';
 import { render } from 'preact';
+import { queryClient } from './api/queries';
 import { App } from './app';
 
-render(<App />, document.body);
+render(
+  <QueryClientProvider client={queryClient}>
+    <App />
+  </QueryClientProvider>,
+  document.body,
+);

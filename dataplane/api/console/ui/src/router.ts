@@ -9,18 +9,29 @@ window.addEventListener('popstate', () => (address.value = window.location.href)
 
 const url = computed(() => new URL(address.value));
 
+/** An address can have a `%` that encodes nothing. */
+export function decode(part: string): string {
+  try {
+    return decodeURIComponent(part);
+  } catch {
+    return part;
+  }
+}
+
 /** The parts of the path below the base: `/console/streams/clicks` is `["streams", "clicks"]`. */
 export const path = computed(() =>
   url.value.pathname
     .slice(BASE.length)
     .split('/')
     .filter((part) => part !== '')
-    .map(decodeURIComponent),
+    .map((part) => decode(part).replace(/^~(?=\.\.?$)/, '')),
 );
 
 export const query = computed(() => url.value.searchParams);
 
-export const to = (...parts: string[]): string => BASE + parts.map(encodeURIComponent).join('/');
+/** A browser resolves the names `.` and `..`, also if they are encoded. So they get a tilde, which no name of a stream has. */
+export const to = (...parts: string[]): string =>
+  BASE + parts.map((part) => encodeURIComponent(part).replace(/^\.\.?$/, '~$&')).join('/');
 
 export function navigate(href: string): void {
   const before = window.location.pathname;
@@ -29,14 +40,15 @@ export function navigate(href: string): void {
   if (window.location.pathname !== before) window.scrollTo(0, 0);
 }
 
-/** Changes the query in place. An empty value removes its name. */
-export function setQuery(values: Record<string, string | null>): void {
+/** Changes the query. An empty value removes its name. With `isStep`, the button Back returns to the query before. */
+export function setQuery(values: Record<string, string | null>, { isStep = false } = {}): void {
   const next = new URL(window.location.href);
   for (const [name, value] of Object.entries(values)) {
     if (value) next.searchParams.set(name, value);
     else next.searchParams.delete(name);
   }
-  window.history.replaceState(null, '', next);
+  if (isStep && next.href !== window.location.href) window.history.pushState(null, '', next);
+  else window.history.replaceState(null, '', next);
   address.value = window.location.href;
 }
 

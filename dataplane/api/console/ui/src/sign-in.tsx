@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { signIn } from './api/client';
+import { messageOf, signIn } from './api/client';
 import type { Session } from './api/operations';
 import { Failure } from './components/dialog';
 import { Heading } from './components/heading';
@@ -14,7 +14,7 @@ export function SignInPage({ session }: { session: Session }) {
     try {
       await signIn(isToken ? { Token: value('token') } : { AccessKeyId: value('key'), SecretAccessKey: value('secret') });
     } catch (error) {
-      setFailure(error instanceof Error ? error.message : String(error));
+      setFailure(messageOf(error));
     }
   };
   return (

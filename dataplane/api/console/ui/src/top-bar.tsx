@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { isCluster, signOut } from './api/client';
-import { usePolled } from './api/poll';
+import { usePolled } from './api/queries';
 import type { Session } from './api/operations';
 import { LevelMark } from './components/level';
 import { count, userName } from './format';

@@ -22,6 +22,21 @@ export class Unreachable extends Error {
   }
 }
 
+/** Whether the server has rejected or denied a call, so that the same call would fail again. */
+export const isRefusal = (failure: unknown): failure is ApiError => failure instanceof ApiError && failure.status < 500;
+
+export const isMissing = (failure: unknown): boolean => failure instanceof ApiError && failure.type === 'ResourceNotFoundException';
+
+export const messageOf = (failure: unknown): string => (failure instanceof Error ? failure.message : String(failure));
+
+/** When the server last answered, by the clock of the browser. */
+export let answeredAt: number | null = null;
+
+/** Whether the user is leaving the page. Its last calls then outlive it. */
+let isLeaving = false;
+globalThis.addEventListener?.('pagehide', () => (isLeaving = true));
+globalThis.addEventListener?.('pageshow', () => (isLeaving = false));
+
 export const isUnreachable = signal(false);
 export const session = signal<Session | null>(null);
 
@@ -51,14 +66,16 @@ async function send(
       headers: { 'content-type': 'application/json', 'x-console': '1', ...signature },
       body,
       signal: cancel ?? null,
+      keepalive: isLeaving,
     });
     // A proxy in front of a server that restarts answers with these. The server's own errors are JSON.
     const isOwn = response.status === 503 && response.headers.get('content-type') === 'application/json';
     if ([502, 503, 504].includes(response.status) && !isOwn) throw new Unreachable();
     isUnreachable.value = false;
+    answeredAt = Date.now();
     return response;
   } catch (failure) {
-    if (cancel?.aborted) throw failure;
+    if (cancel?.aborted && cancel.reason?.name !== 'TimeoutError') throw failure;
     isUnreachable.value = true;
     throw new Unreachable();
   }

@@ -9,6 +9,9 @@ export type Session = {
   /** Whether the permissions of the user can hide streams, consumers and pipes. */
   IsLimited: boolean;
   IsReadOnly: boolean;
+  /** Whether the user has these permissions for any stream. */
+  MayCreateStreams: boolean;
+  MayUpdatePipes: boolean;
   /** The port of the Kinesis API. */
   ApiPort: number;
   AcceptsTokens: boolean;

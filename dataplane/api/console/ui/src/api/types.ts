@@ -535,6 +535,8 @@ export type StreamDetails = StreamStatus & {
   Problems: Problem[];
   Limits: Limits;
   Shards: ShardStatus[];
+  ClosedShards: string[];
+  PurgedAt: number | null;
   Consumers: Consumer[];
   Pipes: Pipe[];
   Autoscaling: Autoscaling | null;

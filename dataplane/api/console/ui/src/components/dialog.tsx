@@ -1,7 +1,9 @@
-/** A question that names the consequence before something changes. */
+/** A question that names the consequence before something changes. After the change, everything on the page asks again. */
 
+import { useMutation } from '@tanstack/preact-query';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { messageOf } from '../api/client';
 import { Message } from './message';
 
 /** `onConfirm` returns this if the dialog has more to ask. */
@@ -16,35 +18,48 @@ type Props = {
   isDisabled?: boolean;
   isDestructive?: boolean;
   isWide?: boolean;
+  /** Whether the user types so much that one press of Escape must not discard it. */
+  keepsInput?: boolean;
   onClose: () => void;
   children: ComponentChildren;
 };
 
-export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, isWide, onClose, children }: Props) {
+export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, isWide, keepsInput, onClose, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [failure, setFailure] = useState<string | null>(null);
-  const [isBusy, setBusy] = useState(false);
+  const [input, setInput] = useState<'none' | 'typed' | 'warned'>('none');
+  const { mutate, error, isPending: isBusy } = useMutation({
+    mutationFn: async () => (await onConfirm?.()) === STAY_OPEN || dialog.current?.close(),
+  });
+  // `isBusy` follows a moment later, in which a second press would make the change twice.
+  const isSent = useRef(false);
   useEffect(() => dialog.current?.showModal(), []);
+  const hasNotice = error !== null || input === 'warned';
+  useEffect(() => {
+    if (hasNotice) dialog.current?.querySelector('form')?.lastElementChild?.scrollIntoView({ block: 'nearest' });
+  }, [hasNotice]);
 
-  const confirm = async (event: Event) => {
+  const confirm = (event: Event) => {
     event.preventDefault();
-    if (!onConfirm || isBusy) return;
-    setBusy(true);
-    setFailure(null);
-    try {
-      if ((await onConfirm()) === STAY_OPEN) setBusy(false);
-      else dialog.current?.close();
-    } catch (error) {
-      setFailure(messageOf(error));
-      setBusy(false);
-    }
+    if (!onConfirm || isSent.current) return;
+    isSent.current = true;
+    mutate(undefined, { onSettled: () => (isSent.current = false) });
+  };
+  const warnOfEscape = (event: KeyboardEvent) => {
+    if (event.key !== 'Escape' || input !== 'typed') return;
+    event.preventDefault();
+    setInput('warned');
   };
   return (
-    <dialog ref={dialog} class={isWide ? 'wide' : undefined} onClose={onClose} aria-labelledby="dialog-title">
-      <form onSubmit={confirm}>
+    <dialog ref={dialog} class={isWide ? 'wide' : undefined} onClose={onClose} onKeyDown={warnOfEscape} aria-labelledby="dialog-title">
+      <form onSubmit={confirm} onInput={() => keepsInput && setInput('typed')}>
         <h2 id="dialog-title">{title}</h2>
         {children}
-        {failure && <Failure message={failure} />}
+        {error && <Failure message={messageOf(error)} />}
+        {input === 'warned' && (
+          <p class="text-Warning" role="status">
+            Press Escape again to discard your input.
+          </p>
+        )}
         <div class="row">
           <button type="button" class="button" onClick={() => dialog.current?.close()}>
             {onConfirm ? 'Cancel' : 'Close'}
@@ -65,8 +80,6 @@ export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, is
     </dialog>
   );
 }
-
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 export const Failure = ({ message }: { message: string }) => (
   <p class="text-Error" role="alert">

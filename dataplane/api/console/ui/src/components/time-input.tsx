@@ -5,12 +5,13 @@ function localTime(at: number): string {
   return new Date(at - zone).toISOString().slice(0, 19);
 }
 
-export function TimeInput({ at, onChange }: { at: number; onChange: (at: number) => void }) {
+export function TimeInput({ at, min, onChange }: { at: number; min?: number; onChange: (at: number) => void }) {
   return (
     <input
       type="datetime-local"
       step={1}
       required
+      min={min === undefined ? undefined : localTime(min)}
       value={localTime(at)}
       onChange={(event) => {
         const chosen = new Date(event.currentTarget.value).getTime();

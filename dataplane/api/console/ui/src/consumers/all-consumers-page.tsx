@@ -1,9 +1,9 @@
 /** The consumers of all streams, slowest first. */
 
 import { session } from '../api/client';
-import { usePolled } from '../api/poll';
-import type { Consumer } from '../api/types';
-import { ErrorNotice } from '../components/error-notice';
+import { usePolled } from '../api/queries';
+import type { Consumer, Pipe } from '../api/types';
+import { DataNotice } from '../components/data-notice';
 import { Heading } from '../components/heading';
 import { LagText, isBehind, lowerBound } from '../components/lag';
 import { LevelMark } from '../components/level';
@@ -13,6 +13,15 @@ import { plural } from '../format';
 import { to } from '../router';
 import { LagBars } from './shard-lags';
 
+const PHASES: Record<NonNullable<Pipe['Phase']>, string> = {
+  Running: '',
+  Paused: 'paused',
+  Starting: 'starting',
+  TargetUnavailable: 'waits for its target',
+  NotRunning: 'not running',
+  Blocked: 'blocked',
+};
+
 export function AllConsumersPage() {
   const { data, error } = usePolled('ListConsumers', {}, 5);
   return (
@@ -20,7 +29,7 @@ export function AllConsumersPage() {
       <Heading title="Consumers">
         <span class="muted">slowest first</span>
       </Heading>
-      {error && <ErrorNotice error={error} />}
+      <DataNotice data={data} error={error} />
       {data?.Consumers.length === 0 && (
         <p class="empty">{session.value?.IsLimited ? 'There is no consumer that you may see.' : 'No consumer is known.'}</p>
       )}
@@ -30,6 +39,9 @@ export function AllConsumersPage() {
 }
 
 function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
+  // A blocked pipe is no slow consumer yet, so its own status decides.
+  const { data } = usePolled('ListPipes', {}, 5);
+  const pipes = new Map(data?.Pipes.map((pipe) => [pipe.PipeName, pipe]));
   const { body, first, last, before, after } = useVisibleRows(consumers.length);
   return (
     <table class="table long all-consumers" aria-rowcount={consumers.length + 1}>
@@ -51,7 +63,11 @@ function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
       <tbody ref={body}>
         {before > 0 && <tr class="space" aria-hidden="true" style={{ height: `${before}px` }} />}
         {consumers.slice(first, last).map((consumer) => (
-          <Row key={`${consumer.StreamName} ${consumer.Kind} ${consumer.ConsumerName}`} consumer={consumer} />
+          <Row
+            key={`${consumer.StreamName} ${consumer.Kind} ${consumer.ConsumerName}`}
+            consumer={consumer}
+            pipe={consumer.Kind === 'Pipe' ? pipes.get(consumer.ConsumerName) : undefined}
+          />
         ))}
         {after > 0 && <tr class="space" aria-hidden="true" style={{ height: `${after}px` }} />}
       </tbody>
@@ -59,17 +75,18 @@ function ConsumerTable({ consumers }: { consumers: Consumer[] }) {
   );
 }
 
-function Row({ consumer }: { consumer: Consumer }) {
+function Row({ consumer, pipe }: { consumer: Consumer; pipe: Pipe | undefined }) {
   const { ConsumerName: name, StreamName: stream } = consumer;
   const owners = [...new Set(consumer.Shards.flatMap((shard) => shard.Owner ?? []))];
   const isSlow = isBehind(lowerBound(consumer.Shards), consumer);
-  const hasProblem = isSlow || isConflict(consumer.Role);
+  const own = consumer.Kind === 'Pipe' ? pipe?.Level : consumer.Lag && 'Ok';
+  const level = own !== 'Error' && (isSlow || isConflict(consumer.Role)) ? 'Warning' : own;
   return (
     <tr>
       <th scope="row" title={name}>
-        {consumer.Lag || hasProblem ? <LevelMark level={hasProblem ? 'Warning' : 'Ok'} /> : null}{' '}
+        {level && <LevelMark level={level} />}{' '}
         {stream === null ? name : <a href={`${to('streams', stream, 'consumers')}#${encodeURIComponent(name)}`}>{name}</a>}{' '}
-        <RoleText role={consumer.Role} />
+        <RoleText role={consumer.Role} /> {pipe?.Phase && <small>{PHASES[pipe.Phase]}</small>}
       </th>
       <td class={isSlow ? 'text-Error' : ''}>
         <LagText lag={consumer.Lag} shards={consumer.Shards} />

@@ -1,6 +1,6 @@
 /** The record at which a pipe is stuck. */
 
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import type { RecordId } from '../api/types';
 import { Failure } from '../components/dialog';
 import { shortShardId } from '../format';
@@ -9,7 +9,8 @@ import { RecordDetails } from '../records/record-details';
 export function BlockedRecord({ stream, blocked, mayRead }: { stream: string; blocked: RecordId; mayRead: boolean }) {
   const input = { StreamName: stream, ShardId: blocked.ShardId, From: blocked.SequenceNumber, Limit: 1 };
   const { data, error } = usePolled('SearchRecords', mayRead ? input : null, 0);
-  const record = data?.Records[0];
+  // The search returns a later record if this one is gone.
+  const record = data?.Records.find((it) => it.SequenceNumber === blocked.SequenceNumber);
   return (
     <div class="blocked-record">
       <h3>
@@ -21,6 +22,7 @@ export function BlockedRecord({ stream, blocked, mayRead }: { stream: string; bl
         )}
       </h3>
       {record ? <RecordDetails stream={stream} record={record} /> : <p class="mono">{blocked.SequenceNumber}</p>}
+      {data && !record && <p class="muted">The stream no longer has this record.</p>}
       {error && <Failure message={error.message} />}
     </div>
   );

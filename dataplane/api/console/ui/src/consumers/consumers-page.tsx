@@ -9,12 +9,12 @@ import { PipeCard } from './pipe-card';
 export function ConsumersPage({ stream }: { stream: string }) {
   return (
     <StreamFrame name={stream} screen="consumers">
-      {(details, refresh) => (
+      {(details) => (
         <>
           <div class="tab-action">
-            <CreateButton kind="Pipe" stream={stream} />
+            <CreateButton kind="Pipe" stream={stream} isAllowed={may(details, 'UpdatePipe')} />
           </div>
-          <Consumers stream={details} onChange={refresh} />
+          <Consumers stream={details} />
         </>
       )}
     </StreamFrame>
@@ -38,7 +38,7 @@ function readersOf(stream: StreamDetails): Reader[] {
   return [...pipes, ...others].sort((a, b) => rank(b)[0] - rank(a)[0] || rank(b)[1] - rank(a)[1] || (a.name < b.name ? -1 : 1));
 }
 
-function Consumers({ stream, onChange }: { stream: StreamDetails; onChange: () => void }) {
+function Consumers({ stream }: { stream: StreamDetails }) {
   const readers = readersOf(stream);
   if (!stream.Allowed.includes('ListStreamConsumers')) return <p class="notice">You may not see the consumers of this stream.</p>;
   if (readers.length === 0) {
@@ -54,7 +54,6 @@ function Consumers({ stream, onChange }: { stream: StreamDetails; onChange: () =
             shards={consumer?.Shards ?? []}
             mayRead={may(stream, 'GetRecords')}
             mayUpdate={may(stream, 'UpdatePipe')}
-            onChange={onChange}
           />
         ) : (
           consumer && (

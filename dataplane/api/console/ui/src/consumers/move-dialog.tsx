@@ -24,7 +24,7 @@ export function MoveDialog({ name, note, onMove, onClose }: Props) {
     <Dialog title={`Reset ${name}`} action="Reset" onClose={onClose} onConfirm={() => onMove(kind === 'time' ? at : kind)}>
       <fieldset>
         <legend class="muted">Resume</legend>
-        {option('time', 'from a time', 'Records since then are processed, also those that were processed before.')}
+        {option('time', 'from a time', 'Later records are processed, also for a second time. Earlier ones are skipped.')}
         {kind === 'time' && <TimeInput at={at} onChange={setAt} />}
         {option('TrimHorizon', 'from the oldest record', 'All records of the stream are processed again.')}
         {option('Latest', 'with new records only', 'Records that were not processed yet are skipped.')}

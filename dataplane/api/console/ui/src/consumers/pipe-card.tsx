@@ -19,12 +19,14 @@ type Props = {
   mayRead: boolean;
   mayUpdate: boolean;
   isWithStream?: boolean;
-  onChange: () => void;
+  lacksStream?: boolean;
 };
 
-export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream = false, onChange }: Props) {
+export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream = false, lacksStream = false }: Props) {
   const { Level: level, State: state, LastError: error, DeadLetters: letters, Mirror: mirror } = pipe;
   const blocked = pipe.Blocked ?? pipe.WaitingAt;
+  // A mirror creates its stream, and a pipe with an invalid manifest names none.
+  const hasNoSource = lacksStream && !mirror && pipe.StreamName !== '';
   const isWell = level === 'Ok';
   // The rate is that of the last minute. A pipe that is behind and well sends records, so a rate of 0 is outdated.
   const rate = pipe.RecordsPerSecond;
@@ -66,14 +68,14 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
       actions={
         mayUpdate && (
           <>
-            <PipeControls pipe={pipe} onChange={onChange} />
-            <ManageButtons kind="Pipe" name={pipe.PipeName} />
+            {!lacksStream && <PipeControls pipe={pipe} />}
+            <ManageButtons kind="Pipe" name={pipe.PipeName} mayEdit mayDelete />
           </>
         )
       }
     >
       <div class="body">
-        {pipe.Counts && <PipeCounts counts={pipe.Counts} />}
+        {pipe.Counts && <PipeCounts counts={pipe.Counts} letters={letters} />}
         {!!mirror?.CopiedSince && (
           <p class="muted">
             The copy is complete from <Time at={mirror.CopiedSince} />.
@@ -85,17 +87,20 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
           </p>
         )}
         {isWell && !!mirror?.LostAt && lastError}
-        {!isWell && (
+        {hasNoSource && (
+          <p class="text-Error">Its stream {pipe.StreamName} does not exist. Create the stream, or edit or delete the pipe.</p>
+        )}
+        {!isWell && !hasNoSource && (
           <>
             <p class={`text-${level}`}>
               <Message text={shorten(state)} />
             </p>
             {lastError}
             {blocked && <BlockedRecord stream={pipe.StreamName} blocked={blocked} mayRead={mayRead && !mirror} />}
-            {blocked && mayUpdate && <SkipRecord pipe={pipe} blocked={blocked} onChange={onChange} />}
+            {blocked && mayUpdate && <SkipRecord pipe={pipe} blocked={blocked} mayRead={mayRead && !mirror} />}
           </>
         )}
-        {letters && mayRead && <DeadLetters source={pipeSource(pipe.PipeName, letters, mayUpdate)} onChange={onChange} />}
+        {letters && mayRead && <DeadLetters source={pipeSource(pipe.PipeName, letters, mayUpdate)} />}
       </div>
     </ReaderCard>
   );

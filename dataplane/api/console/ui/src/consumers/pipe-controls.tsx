@@ -2,9 +2,10 @@
 
 import { useEffect, useState } from 'preact/hooks';
 import { call, now } from '../api/client';
-import type { Operations } from '../api/operations';
-import type { Pipe, RecordId } from '../api/types';
+import type { Pipe, RecordId, UpdatePipeInput } from '../api/types';
 import { Dialog } from '../components/dialog';
+import { clock } from '../format';
+import { BlockedRecord } from './blocked-record';
 import { MoveDialog, type Position } from './move-dialog';
 
 /** A pipe starts at a time, so that it leaves out the same records after a restart. */
@@ -13,65 +14,77 @@ function startOf(position: Position): string {
   return new Date(position === 'Latest' ? now() : position).toISOString();
 }
 
-type Change = Omit<Operations['UpdatePipe'][0], 'PipeName'>;
+/** A worker reads its orders within this time. */
+const ORDER_MS = 10_000;
 
-/** Requests a change, and knows whether the pipe has not followed yet. */
-function useUpdate(pipe: Pipe, onChange: () => void) {
-  const [isRequested, setRequested] = useState(false);
-  useEffect(() => setRequested(false), [pipe.State, pipe.IsPaused, (pipe.Blocked ?? pipe.WaitingAt)?.SequenceNumber]);
-  const update = async (change: Change) => {
-    await call('UpdatePipe', { PipeName: pipe.PipeName, ...change });
-    setRequested(true);
-    onChange();
-  };
-  const status = (
-    <span role="status" class="muted">
-      {isRequested && 'The pipe does this within ten seconds.'}
-    </span>
-  );
-  return { update, status, isRequested };
+const isSame = (one: RecordId, other: RecordId | null): boolean =>
+  one.ShardId === other?.ShardId && one.SequenceNumber === other.SequenceNumber;
+
+function fateOf({ DeadLetters: letters }: Pipe): string {
+  if (letters?.Stream) return `It goes to the dead-letter stream ${letters.Stream}.`;
+  return letters?.Bucket ? `It goes to the dead-letter bucket ${letters.Bucket}.` : 'It is discarded, and stays in the stream.';
 }
 
-export function SkipRecord({ pipe, blocked, onChange }: { pipe: Pipe; blocked: RecordId; onChange: () => void }) {
-  const [isOpen, setOpen] = useState(false);
-  const { update, status, isRequested } = useUpdate(pipe, onChange);
+export function SkipRecord({ pipe, blocked, mayRead }: { pipe: Pipe; blocked: RecordId; mayRead: boolean }) {
+  // The status names one blocked shard, and can turn to another while the dialog is open.
+  const [chosen, setChosen] = useState<RecordId | null>(null);
+  const [skipped, setSkipped] = useState<RecordId | null>(null);
+  const isRequested = isSame(blocked, skipped);
+  // A pipe whose dead letter fails waits at the same record, and takes a second skip.
+  useEffect(() => setSkipped(null), [pipe.State]);
   return (
     <div class="row">
-      <button type="button" class="button primary" disabled={isRequested} onClick={() => setOpen(true)}>
+      <button type="button" class="button primary" disabled={isRequested} onClick={() => setChosen(blocked)}>
         {isRequested ? 'Skipping…' : 'Skip this record'}
       </button>
-      {!isRequested && <span class="muted">or correct the cause: the pipe tries again by itself</span>}
-      {status}
-      {isOpen && (
+      <span class="muted">
+        {isRequested ? 'The pipe does this within ten seconds.' : 'or correct the cause: the pipe tries again by itself'}
+      </span>
+      {chosen && (
         <Dialog
-          title="Skip this record?"
+          title={`Skip this record of ${pipe.StreamName}?`}
           action="Skip"
-          onClose={() => setOpen(false)}
-          onConfirm={() => update({ SkipRecord: blocked })}
+          isWide
+          onClose={() => setChosen(null)}
+          onConfirm={() => call('UpdatePipe', { PipeName: pipe.PipeName, SkipRecord: chosen }).then(() => setSkipped(chosen))}
         >
+          <BlockedRecord stream={pipe.StreamName} blocked={chosen} mayRead={mayRead} />
           <p>
-            {pipe.PipeName} resumes with the next record. Its target ({pipe.Target}) never receives this one. The record stays
-            in the stream.
+            {pipe.PipeName} resumes with the next record, and does not deliver this one to its target ({pipe.Target}). {fateOf(pipe)}
           </p>
+          {!isSame(blocked, chosen) && <p class="text-Warning">The pipe now reports another record. That one is not skipped.</p>}
         </Dialog>
       )}
     </div>
   );
 }
 
-export function PipeControls({ pipe, onChange }: { pipe: Pipe; onChange: () => void }) {
+export function PipeControls({ pipe }: { pipe: Pipe }) {
   const [dialog, setDialog] = useState<'move' | 'pause' | 'resume' | null>(null);
-  const { update, status } = useUpdate(pipe, onChange);
+  const [movedAt, setMovedAt] = useState<number | null>(null);
+  useEffect(() => {
+    const timer = window.setTimeout(() => setMovedAt(null), ORDER_MS);
+    return () => window.clearTimeout(timer);
+  }, [movedAt]);
+  const update = (change: Omit<UpdatePipeInput, 'PipeName'>) => call('UpdatePipe', { PipeName: pipe.PipeName, ...change });
+  const move = (position: Position) => update({ Start: startOf(position) }).then(() => setMovedAt(now()));
+  // `IsPaused` is the order, and the phase is what the worker has done.
+  const isPausing = pipe.IsPaused && pipe.Phase !== null && pipe.Phase !== 'Paused' && pipe.Phase !== 'NotRunning';
   const close = () => setDialog(null);
   return (
     <span class="row">
-      {status}
+      <span role="status" class="muted">
+        {movedAt !== null ? `Reset at ${clock(movedAt)}. The pipe follows within ten seconds.` : isPausing && 'Pausing…'}
+      </span>
       <button type="button" class="button quiet" onClick={() => setDialog(pipe.IsPaused ? 'resume' : 'pause')}>
         {pipe.IsPaused ? 'Resume' : 'Pause'}
       </button>
-      <button type="button" class="button quiet" onClick={() => setDialog('move')}>
-        Reset
-      </button>
+      {/* A pipe that stands by follows the other site, and would forget a reset. */}
+      {!pipe.IsStandby && (
+        <button type="button" class="button quiet" onClick={() => setDialog('move')}>
+          Reset
+        </button>
+      )}
       {dialog === 'resume' && (
         <Dialog
           title={`Resume ${pipe.PipeName}?`}
@@ -87,9 +100,7 @@ export function PipeControls({ pipe, onChange }: { pipe: Pipe; onChange: () => v
           <p>Its target receives no records until you resume it. They wait in the stream until they expire.</p>
         </Dialog>
       )}
-      {dialog === 'move' && (
-        <MoveDialog name={pipe.PipeName} onClose={close} onMove={(position) => update({ Start: startOf(position) })} />
-      )}
+      {dialog === 'move' && <MoveDialog name={pipe.PipeName} onClose={close} onMove={move} />}
     </span>
   );
 }

@@ -1,6 +1,7 @@
 /** Shows, replays and discards the dead letters of a pipe or a queue. */
 
 import { useRef, useState } from 'preact/hooks';
+import { refreshAll } from '../api/queries';
 import { Dialog, Failure } from '../components/dialog';
 import { count, plural } from '../format';
 import { LetterTable } from './letter-table';
@@ -10,12 +11,12 @@ import { useLetters } from './use-letters';
 /** No further page is read after this many letters. One call takes at most 1,000 IDs. */
 const SHOWN_MAX = 500;
 
-type Props = { source: Source; onChange: () => void };
+type Props = { source: Source };
 
 /** The number of all dead letters. Null if it is unknown. */
 const totalOf = (source: Source): number | null => (source.mayHaveUncounted ? null : source.count);
 
-export function DeadLetters({ source, onChange }: Props) {
+export function DeadLetters({ source }: Props) {
   const [isOpen, setOpen] = useState(false);
   if (!isOpen && totalOf(source) === 0) return null;
   return (
@@ -26,14 +27,14 @@ export function DeadLetters({ source, onChange }: Props) {
         </button>
         <span class="muted">{source.note}</span>
       </div>
-      {isOpen && <List source={source} onChange={onChange} />}
+      {isOpen && <List source={source} />}
     </div>
   );
 }
 
 type Question = { verb: Verb; choice: Choice };
 
-function List({ source, onChange }: Props) {
+function List({ source }: Props) {
   const { letters, hasMore, activity, report, failure, list } = useLetters(source);
   const [marked, setMarked] = useState<ReadonlySet<string>>(new Set());
   const [question, setQuestion] = useState<Question | null>(null);
@@ -53,7 +54,7 @@ function List({ source, onChange }: Props) {
   const confirm = async ({ verb, choice }: Question) => {
     isConfirmed.current = true;
     setMarked(new Set());
-    void list.perform(verb, choice).then(onChange);
+    void list.perform(verb, choice).then(refreshAll);
   };
   const closeQuestion = () => {
     setQuestion(null);
@@ -91,6 +92,9 @@ function List({ source, onChange }: Props) {
         <span class="muted">
           {activity === 'Read' ? 'Reading…' : !failure && extentOf(letters.length, hasMore, totalOf(source))}
         </span>
+        {!isBusy && !failure && !hasMore && (source.count ?? 0) > letters.length && (
+          <span class="text-Warning">The server counts {count(source.count ?? 0)}. The others are new, or another reader has them.</span>
+        )}
         {hasMore && letters.length < SHOWN_MAX ? (
           <Button label="Show more" isQuiet isOff={isBusy} onClick={read(() => list.showMore())} />
         ) : (

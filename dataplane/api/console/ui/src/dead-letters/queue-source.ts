@@ -1,6 +1,6 @@
 /** The dead letters of a queue. The API cannot list them: the page receives them, and makes them visible when it closes. */
 
-import { call } from '../api/client';
+import { call, messageOf } from '../api/client';
 import type { QueueRecord } from '../api/operations';
 import type { QueueStatus } from '../api/types';
 import { plural } from '../format';
@@ -68,11 +68,11 @@ async function inLanes(step: () => Promise<boolean>): Promise<void> {
 }
 
 /** Calls `work` with each batch of `items`. No batch begins after `cancel`. */
-function inBatches<Item>(items: Item[], work: (batch: Item[]) => Promise<unknown>, cancel?: AbortSignal): Promise<void> {
+function inBatches<Item>(items: Item[], work: (batch: Item[]) => Promise<unknown>, cancel: AbortSignal): Promise<void> {
   const waiting = [...items];
   return inLanes(async () => {
     if (waiting.length > 0) await work(waiting.splice(0, BATCH_MAX));
-    return waiting.length > 0 && !cancel?.aborted;
+    return waiting.length > 0 && !cancel.aborted;
   });
 }
 
@@ -103,7 +103,7 @@ class QueueReading implements Reading {
     try {
       await (choice === 'all' ? this.settleAll(settle, cancel) : inBatches(choice, settle, cancel));
     } catch (failure) {
-      throw new Error(`${text()}, and then failed: ${failure instanceof Error ? failure.message : failure}`, { cause: failure });
+      throw new Error(`${text()}, and then failed: ${messageOf(failure)}`, { cause: failure });
     }
     const note = choice === 'all' && this.handles.size > 0 ? ' Those that failed meanwhile stay.' : '';
     return { text: `${text()}${cancel.aborted ? ', and stopped' : ''}.${note}`, isComplete: choice !== 'all' && !cancel.aborted };
@@ -128,8 +128,10 @@ class QueueReading implements Reading {
   private async release(): Promise<void> {
     const entries = [...this.handles.values()].map((handle) => ({ ReceiptHandle: handle, VisibilityTimeoutSeconds: 0 }));
     this.handles.clear();
-    await inBatches(entries, (batch) =>
-      call('UpdateDeadLetterQueueRecordsVisibility', { QueueARN: this.arn, Entries: batch }).catch(() => {}),
+    // All calls begin at once, because a page that is closing gets no further turn.
+    const batches = Array.from({ length: Math.ceil(entries.length / BATCH_MAX) }, () => entries.splice(0, BATCH_MAX));
+    await Promise.allSettled(
+      batches.map((batch) => call('UpdateDeadLetterQueueRecordsVisibility', { QueueARN: this.arn, Entries: batch })),
     );
   }
 

@@ -1,7 +1,7 @@
 /** Reads dead letters page by page, and replays or discards them. One thing runs at a time. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Unreachable } from '../api/client';
+import { Unreachable, isRefusal, messageOf } from '../api/client';
 import type { Choice, Letter, Reading, Source, Verb } from './source';
 
 const PAGE = 50;
@@ -21,8 +21,6 @@ type State = {
 };
 
 const FIRST: State = { letters: [], hasMore: true, activity: 'Read', report: '', failure: null };
-
-const messageOf = (failure: unknown): string => (failure instanceof Error ? failure.message : String(failure));
 
 class Letters {
   private state = FIRST;
@@ -72,7 +70,8 @@ class Letters {
       this.set({ report: text });
       if (isComplete && choice !== 'all') left = this.state.letters.filter((letter) => !choice.includes(letter.id));
     } catch (failure) {
-      this.set({ report: `The ${verb.toLowerCase()} was not confirmed.`, failure: messageOf(failure) });
+      const outcome = isRefusal(failure) ? 'refused' : 'not confirmed';
+      this.set({ report: `The ${verb.toLowerCase()} was ${outcome}.`, failure: messageOf(failure) });
     }
     if (left.length > 0 && !this.closed.signal.aborted) this.set({ activity: null, letters: left });
     else void this.refresh();
@@ -89,6 +88,10 @@ class Letters {
   close(): void {
     this.closed.abort();
     this.stop();
+    this.release();
+  }
+
+  release(): void {
     // A batch that is on its way must not be replayed and released at the same time, so a verb closes the reading itself.
     if (this.state.activity === null || this.state.activity === 'Read') void this.reading.close();
   }
@@ -116,14 +119,22 @@ export function useLetters(source: Source) {
   const [list] = useState(() => new Letters(() => latest.current.open(), setState));
   useEffect(() => {
     void list.showMore();
-    return () => list.close();
+    // A reload must not leave the letters of a queue in flight.
+    const release = () => list.release();
+    window.addEventListener('pagehide', release);
+    return () => {
+      window.removeEventListener('pagehide', release);
+      list.close();
+    };
   }, [list]);
-  // An empty list is read again once for each new count. Counted letters may be invisible, so the count alone is no reason.
+  // A list that is empty, or shows letters that are gone, is read again once for each new count. Counted letters may be invisible,
+  // so the count alone is no reason.
   const seenCount = useRef(source.count);
   useEffect(() => {
     if (state.activity !== null || seenCount.current === source.count) return;
     seenCount.current = source.count;
-    if (source.count && state.letters.length === 0) void list.refresh();
+    const shown = state.letters.length;
+    if (source.count !== null && (shown === 0 ? source.count > 0 : source.count < shown)) void list.refresh();
   }, [list, state, source.count]);
   return { ...state, list };
 }

@@ -1,12 +1,14 @@
-/** The buttons that create, edit and delete. A read-only console has none. */
+/** The buttons that create, edit and delete. A user gets only those that the permissions allow. */
 
 import { isCluster, session } from '../api/client';
 import type { Kind } from '../api/manifests';
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import { NOUNS, begin } from './task';
 
-export function CreateButton({ kind, stream, isPrimary = false }: { kind: Kind; stream?: string; isPrimary?: boolean }) {
-  if (session.value?.IsReadOnly) return null;
+type CreateProps = { kind: Kind; stream?: string; isAllowed: boolean | undefined; isPrimary?: boolean };
+
+export function CreateButton({ kind, stream, isAllowed, isPrimary = false }: CreateProps) {
+  if (!isAllowed || session.value?.IsReadOnly) return null;
   return (
     <button type="button" class={`button ${isPrimary ? 'primary' : ''}`} onClick={() => begin({ verb: 'create', kind, stream })}>
       Create a {NOUNS[kind]}
@@ -14,9 +16,11 @@ export function CreateButton({ kind, stream, isPrimary = false }: { kind: Kind; 
   );
 }
 
+type ManageProps = { kind: Kind; name: string; mayEdit: boolean; mayDelete: boolean };
+
 /** Shows the owner in place of the buttons. Only the admin key may ask for the owner of a pipe, so its dialogs name the owner. */
-export function ManageButtons({ kind, name }: { kind: Kind; name: string }) {
-  const { data } = usePolled('GetManifests', kind === 'Pipe' ? null : { Kind: kind, Name: name }, 0);
+export function ManageButtons({ kind, name, mayEdit, mayDelete }: ManageProps) {
+  const { data } = usePolled('GetManifests', kind === 'Pipe' ? null : { Kind: kind, Name: name }, 30);
   const owner = data?.Objects[0]?.Owner;
   if (owner) return <small>Managed by {owner}</small>;
   const isManageable = kind === 'Pipe' ? !isCluster() : data !== null;
@@ -33,8 +37,8 @@ export function ManageButtons({ kind, name }: { kind: Kind; name: string }) {
   );
   return (
     <span class="manage">
-      {button('edit', 'Edit')}
-      {button('delete', 'Delete')}
+      {mayEdit && button('edit', 'Edit')}
+      {mayDelete && button('delete', 'Delete')}
     </span>
   );
 }

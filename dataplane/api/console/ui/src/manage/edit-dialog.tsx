@@ -1,10 +1,10 @@
 /** Creates or edits an object: a form, and beside it the manifest that the form amounts to. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { call, isCluster } from '../api/client';
+import { call, isCluster, isMissing } from '../api/client';
 import type { Json, JsonObject, Kind } from '../api/manifests';
 import type { AppliedObject } from '../api/types';
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import { CopyButton } from '../components/copy-button';
 import { Dialog, STAY_OPEN } from '../components/dialog';
 import { Message } from '../components/message';
@@ -48,6 +48,7 @@ export function EditDialog({ kind, stored, stream }: Props) {
   const save = async () => {
     const documents = await readDocuments();
     const edited = await checkedObject(kind, documents, stored);
+    if (kind === 'Pipe') await checkStreams(edited, stored);
     const apply = async (mode: { DryRun: boolean }) => {
       const output = await callFor(kind, 'ApplyManifests', {
         Manifests: [...documents, ...secrets],
@@ -74,6 +75,7 @@ export function EditDialog({ kind, stored, stream }: Props) {
       title={stored ? `Edit the ${NOUNS[kind]} ${nameOf(kind, stored)}` : `Create a ${NOUNS[kind]}`}
       action={warnings.length > 0 ? `${verb} anyway` : verb}
       isWide
+      keepsInput
       onConfirm={needsKubectl ? undefined : save}
       onClose={end}
     >
@@ -131,6 +133,18 @@ async function checkedObject(kind: Kind, documents: Json[], stored: JsonObject |
     throw new Error(`The ${NOUNS[kind]} has changed since you opened this form. Cancel, and edit it again.`);
   }
   return edited;
+}
+
+/** The server accepts a pipe before its streams, because files come in any order. In a form, a missing stream is a typing error. */
+async function checkStreams(pipe: JsonObject, stored: JsonObject | undefined): Promise<void> {
+  const names = ['spec.stream', 'spec.onFailure.stream'].flatMap((path) =>
+    textAt(pipe, path) === textAt(stored ?? null, path) ? [] : textAt(pipe, path) || [],
+  );
+  const check = (name: string) =>
+    call('DescribeStreamStatus', { StreamName: name }).catch((failure: unknown) => {
+      if (isMissing(failure)) throw new Error(`There is no stream ${name}. Correct the name, or create the stream first.`);
+    });
+  await Promise.all(names.map(check));
 }
 
 function reportOf(kind: Kind, { Name: name, Outcome: outcome, RuntimeApiPort: port }: AppliedObject): string {

@@ -32,6 +32,8 @@ type InputProps = Labelled & {
   placeholder?: string;
   required?: boolean;
   inputMode?: 'numeric';
+  pattern?: string;
+  title?: string;
   /** The ID of a `<datalist>` with suggestions. */
   list?: string;
   isSecret?: boolean;
@@ -76,7 +78,7 @@ export function TextField({ path, type = 'text', ...input }: TextProps) {
     <Input
       {...input}
       key={path}
-      inputMode={type === 'number' ? 'numeric' : undefined}
+      {...(type === 'number' && { inputMode: 'numeric', pattern: ' *[0-9]{1,9} *', title: 'A whole number of up to nine digits' })}
       initial={textAt(manifest, path)}
       onText={(text) => change(withValue(manifest, path, text.trim() === '' ? undefined : READERS[type](text.trim())))}
     />

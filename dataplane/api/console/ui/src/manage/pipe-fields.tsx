@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useContext, useRef } from 'preact/hooks';
 import { isCluster } from '../api/client';
 import type { Json } from '../api/manifests';
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import { ChoiceField, DraftContext, Input, Select, TextField } from './fields';
 import { textAt, valueAt, withValue } from './manifest';
 import { type FilterDraft, FilterField } from './pipe-filter';

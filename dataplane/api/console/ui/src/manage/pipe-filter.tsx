@@ -1,9 +1,8 @@
 /** The filter of a pipe, which the user types as YAML and the server reads. */
 
 import { useId, useRef, useState } from 'preact/hooks';
-import { call } from '../api/client';
+import { call, messageOf } from '../api/client';
 import type { JsonObject } from '../api/manifests';
-import { messageOf } from '../components/dialog';
 import { Field } from './fields';
 import { valueAt, withValue } from './manifest';
 import { toInlineYaml } from './yaml';

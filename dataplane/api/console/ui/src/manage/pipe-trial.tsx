@@ -1,9 +1,10 @@
 /** Shows what a pipe would do with the first records of its stream, as `anabranch pipe try` does. */
 
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { messageOf } from '../api/client';
 import type { Json } from '../api/manifests';
 import type { Trial } from '../api/types';
-import { Failure, messageOf } from '../components/dialog';
+import { Failure } from '../components/dialog';
 import { Message } from '../components/message';
 import { callFor } from './operations';
 
@@ -13,6 +14,10 @@ type Props = { manifests: () => Promise<Json[]>; version: string };
 export function PipeTrial({ manifests, version }: Props) {
   const [result, setResult] = useState<{ trial: Trial; version: string } | null>(null);
   const [isBusy, setBusy] = useState(false);
+  const outcome = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    if (result) outcome.current?.scrollIntoView({ block: 'nearest' });
+  }, [result]);
   const run = async () => {
     if (isBusy) return;
     setBusy(true);
@@ -34,7 +39,9 @@ export function PipeTrial({ manifests, version }: Props) {
           Shows what the pipe would do with the first records, and writes none. It can advance a sequence in PostgreSQL.
         </span>
       </p>
-      <div aria-live="polite">{result?.version === version && <Outcome trial={result.trial} />}</div>
+      <div ref={outcome} aria-live="polite">
+        {result?.version === version && <Outcome trial={result.trial} />}
+      </div>
     </section>
   );
 }

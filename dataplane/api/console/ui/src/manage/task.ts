@@ -1,7 +1,6 @@
 /** The task of the open dialog. It is outside of the pages, whose lists change while the dialog is open. */
 
 import { signal } from '@preact/signals';
-import { refreshAll } from '../api/poll';
 import type { Kind } from '../api/manifests';
 import { navigate } from '../router';
 
@@ -36,5 +35,4 @@ export function end(): void {
 export function succeed(text: string, href?: string): void {
   if (href !== undefined) navigate(href);
   report.value = { text, pathname: window.location.pathname };
-  refreshAll();
 }

@@ -1,8 +1,8 @@
 /** Shard pods with their disks and replicas, and the shards that lack a replica. The worst come first. */
 
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import type { PodList, PodStatus } from '../api/types';
-import { ErrorNotice } from '../components/error-notice';
+import { DataNotice } from '../components/data-notice';
 import { Heading } from '../components/heading';
 import { LevelMark } from '../components/level';
 import { bytes, count, shortShardId } from '../format';
@@ -20,7 +20,7 @@ export function PodsPage() {
   return (
     <>
       <Heading title="Pods" />
-      {error && <ErrorNotice error={error} />}
+      <DataNotice data={data} error={error} />
       {data?.Pods.length === 0 && <p class="empty">There is no shard pod that you may see. A single server has none.</p>}
       <Problems stream="" problems={data?.Problems ?? []} />
       <div class="column">

@@ -10,29 +10,28 @@ import { DeadLetters } from '../dead-letters/dead-letters';
 import { queueSource } from '../dead-letters/queue-source';
 import { count, duration, shorten } from '../format';
 import { CreateButton, ManageButtons } from '../manage/buttons';
-import { StreamFrame } from '../stream/stream-frame';
+import { StreamFrame, may } from '../stream/stream-frame';
 
 export function QueuesPage({ stream }: { stream: string }) {
   return (
     <StreamFrame name={stream} screen="queues">
-      {({ Queues: queues, Problems: problems }, refresh) => (
+      {(details) => (
         <>
           <div class="tab-action">
-            <CreateButton kind="Queue" stream={stream} />
+            <CreateButton kind="Queue" stream={stream} isAllowed={may(details, 'CreateQueue')} />
           </div>
-          {queues.length === 0 && (
+          {details.Queues.length === 0 && (
             <p class="empty">
               This stream has no queue{session.value?.IsLimited && ' that you may see'}. A queue delivers the records to any
               number of workers, which acknowledge each record.
             </p>
           )}
           <div class="column">
-            {queues.map((queue) => (
+            {details.Queues.map((queue) => (
               <QueueCard
                 key={queue.QueueARN}
                 queue={queue}
-                problems={problems.filter((it) => it.Screen === 'stream' && it.Name === queue.QueueName)}
-                onChange={refresh}
+                problems={details.Problems.filter((it) => it.Screen === 'stream' && it.Name === queue.QueueName)}
               />
             ))}
           </div>
@@ -56,7 +55,7 @@ function obstacleOf({ Allowed: allowed }: QueueStatus): string | null {
   return mayLook ? null : 'You may not look at the dead letters of this queue.';
 }
 
-function QueueCard({ queue, problems, onChange }: { queue: QueueStatus; problems: Problem[]; onChange: () => void }) {
+function QueueCard({ queue, problems }: { queue: QueueStatus; problems: Problem[] }) {
   const target = useScrollTarget(queue.QueueName);
   const { Backlog: backlog } = queue;
   const hasDeadLetters = backlog !== null && backlog.DeadLetters > 0;
@@ -70,7 +69,12 @@ function QueueCard({ queue, problems, onChange }: { queue: QueueStatus; problems
         {queue.Status === 'CREATING' && <small>creating</small>}
         <RoleText role={queue.Role} />
         <span class="end">
-          <ManageButtons kind="Queue" name={queue.QueueName} />
+          <ManageButtons
+            kind="Queue"
+            name={queue.QueueName}
+            mayEdit={queue.Allowed.includes('UpdateQueue')}
+            mayDelete={queue.Allowed.includes('DeleteQueue')}
+          />
         </span>
       </header>
       <div class="body">
@@ -97,7 +101,7 @@ function QueueCard({ queue, problems, onChange }: { queue: QueueStatus; problems
         {obstacle ? (
           hasDeadLetters && <p class="muted">{obstacle}</p>
         ) : (
-          <DeadLetters source={queueSource(queue)} onChange={onChange} />
+          <DeadLetters source={queueSource(queue)} />
         )}
       </div>
     </section>

@@ -30,7 +30,8 @@ function textOf(bytes: Uint8Array, { stream } = { stream: false }): string | nul
   try {
     // `ignoreBOM` keeps a byte order mark in the text.
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes, { stream });
-    return /[\0-\x08\x0e-\x1f]/.test(text) ? null : text;
+    // Logs have the escape character in their colour codes.
+    return /[\0-\x08\x0e-\x1a\x1c-\x1f]/.test(text) ? null : text;
   } catch {
     return null;
   }

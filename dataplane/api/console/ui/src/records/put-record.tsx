@@ -2,6 +2,8 @@ import { useState } from 'preact/hooks';
 import { call } from '../api/client';
 import { CopyButton } from '../components/copy-button';
 import { Dialog } from '../components/dialog';
+import { shortShardId } from '../format';
+import { succeed } from '../manage/task';
 import { encode } from './content';
 
 type Props = { stream: string; onDone: () => void };
@@ -25,18 +27,18 @@ export function PutRecord({ stream, onDone, isFirst = false }: Props & { isFirst
   const [isOpen, setOpen] = useState(false);
   const [key, setKey] = useState('');
   const [data, setData] = useState('');
+  const put = async () => {
+    const { ShardId: shard } = await call('PutRecord', { StreamName: stream, PartitionKey: key, Data: encode(data) });
+    succeed(`Put a record into shard ${shortShardId(shard)}.`);
+    onDone();
+  };
   return (
     <>
       <button type="button" class={`button ${isFirst ? 'primary' : ''}`} onClick={() => setOpen(true)}>
         {isFirst ? 'Put the first record' : 'Put a record'}
       </button>
       {isOpen && (
-        <Dialog
-          title={`Put a record into ${stream}`}
-          action="Put"
-          onClose={() => setOpen(false)}
-          onConfirm={() => call('PutRecord', { StreamName: stream, PartitionKey: key, Data: encode(data) }).then(onDone)}
-        >
+        <Dialog title={`Put a record into ${stream}`} action="Put" keepsInput onClose={() => setOpen(false)} onConfirm={put}>
           <label class="field">
             Partition key
             <input required value={key} onInput={(event) => setKey(event.currentTarget.value)} />
@@ -45,7 +47,7 @@ export function PutRecord({ stream, onDone, isFirst = false }: Props & { isFirst
             Data
             <textarea rows={8} value={data} spellcheck={false} onInput={(event) => setData(event.currentTarget.value)} />
           </label>
-          <p class="muted">All consumers of the stream receive it. A record cannot be removed.</p>
+          <p class="muted">All consumers of the stream receive it. Only a purge of the stream removes it.</p>
         </Dialog>
       )}
     </>

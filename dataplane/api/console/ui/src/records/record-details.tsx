@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { session } from '../api/client';
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import type { FoundRecord } from '../api/types';
 import { CopyButton } from '../components/copy-button';
 import { Failure } from '../components/dialog';

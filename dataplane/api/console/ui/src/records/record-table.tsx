@@ -7,15 +7,19 @@ import { RecordDetails } from './record-details';
 
 const keyOf = (record: FoundRecord): string => `${record.ShardId} ${record.SequenceNumber} ${record.SubSequenceNumber}`;
 
-type Props = { stream: string; records: FoundRecord[]; isComplete: boolean };
+type Props = { stream: string; records: FoundRecord[]; isComplete: boolean; isLive: boolean };
 
-export function RecordTable({ stream, records, isComplete }: Props) {
-  const [chosen, setOpen] = useState<string | null>(null);
+export function RecordTable({ stream, records: current, isComplete, isLive }: Props) {
+  const [chosen, setChosen] = useState<{ key: string; records: FoundRecord[] } | null>(null);
+  // New records would push an open one off the screen.
+  const records = isLive && chosen?.key ? chosen.records : current;
+  const setOpen = (key: string) => setChosen({ key, records });
   // Who finds a single record wants to see it.
   const single = isComplete && records.length === 1 && records[0] ? keyOf(records[0]) : '';
-  const open = chosen ?? single;
+  const open = chosen?.key ?? single;
   return (
     <table class="table records">
+      {records[0] !== current[0] && <caption class="text-Warning">Newer records appear when you close the open one.</caption>}
       <thead>
         <tr>
           <th scope="col">Arrived</th>

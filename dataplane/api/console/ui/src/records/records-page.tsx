@@ -4,18 +4,19 @@ import { useState } from 'preact/hooks';
 import type { StreamDetails } from '../api/types';
 import { Failure } from '../components/dialog';
 import { Time } from '../components/time';
-import { count, plural } from '../format';
+import { count, plural, shortShardId } from '../format';
 import { StreamFrame, may } from '../stream/stream-frame';
 import { type Criteria, hasFilter, isBackward, readCriteria, writeCriteria } from './criteria';
 import { FirstRecord, PutRecord } from './put-record';
 import { RecordTable } from './record-table';
-import type { Progress } from './search';
 import { SearchForm } from './search-form';
 import { type RunningSearch, useSearch } from './use-search';
 
 export function RecordsPage({ stream }: { stream: string }) {
   const [attempt, setAttempt] = useState(0);
   const again = () => setAttempt((it) => it + 1);
+  // A live view finds the record by itself.
+  const showPut = () => readCriteria().start !== 'live' && again();
   return (
     <StreamFrame name={stream} screen="records">
       {(details) =>
@@ -23,7 +24,7 @@ export function RecordsPage({ stream }: { stream: string }) {
           <p class="empty">The stream is being created.</p>
         ) : (
           <>
-            <div class="tab-action">{may(details, 'PutRecord') && <PutRecord stream={stream} onDone={again} />}</div>
+            <div class="tab-action">{may(details, 'PutRecord') && <PutRecord stream={stream} onDone={showPut} />}</div>
             {may(details, 'GetRecords') ? (
               <Records stream={details} attempt={attempt} onSearch={again} />
             ) : (
@@ -38,20 +39,17 @@ export function RecordsPage({ stream }: { stream: string }) {
 
 function Records({ stream, attempt, onSearch }: { stream: StreamDetails; attempt: number; onSearch: () => void }) {
   const criteria = readCriteria();
-  const search = useSearch(
-    stream.StreamName,
-    criteria,
-    { rate: stream.IncomingRecords, retention: stream.RetentionHours * 3600 },
-    attempt,
-  );
-  const { records } = search.progress;
-  const isEmpty =
-    criteria.start === 'newest' && !hasFilter(criteria) && !search.isRunning && !search.failure && records.length === 0;
+  // A purge, also by someone else, removes what the search has found.
+  const version = `${attempt} ${stream.PurgedAt}`;
+  const search = useSearch(stream.StreamName, criteria, version);
+  const { records, isAtEnd } = search.progress;
+  const isEmpty = isBrowsing(criteria) && criteria.shard === '' && isAtEnd && records.length === 0;
   return (
     <>
       <SearchForm
         criteria={criteria}
         shards={stream.Shards.map((shard) => shard.ShardId)}
+        closedShards={stream.ClosedShards}
         onSearch={(next) => {
           writeCriteria(next);
           onSearch();
@@ -59,38 +57,63 @@ function Records({ stream, attempt, onSearch }: { stream: StreamDetails; attempt
       />
       <Status search={search} criteria={criteria} />
       {isEmpty && may(stream, 'PutRecord') && <FirstRecord stream={stream.StreamName} onDone={onSearch} />}
-      {records.length > 0 && <RecordTable stream={stream.StreamName} records={records} isComplete={!search.isRunning} />}
-      {records.length > 0 && <GoOn search={search} criteria={criteria} />}
+      {records.length > 0 && (
+        <RecordTable
+          key={`${version} ${JSON.stringify(criteria)}`}
+          stream={stream.StreamName}
+          records={records}
+          isComplete={!search.isRunning}
+          isLive={criteria.start === 'live'}
+        />
+      )}
+      {records.length > 0 && criteria.start !== 'live' && <GoOn search={search} />}
     </>
   );
 }
 
-function found({ records, isAtEnd }: Progress): string {
+/** Whether the page shows the newest records, and does not look for anything. */
+const isBrowsing = (criteria: Criteria): boolean => criteria.start === 'newest' && !hasFilter(criteria);
+
+function headline({ progress, isRunning, failure }: RunningSearch, criteria: Criteria): string {
+  const { records, isAtEnd, cursor } = progress;
+  if (failure !== null) return isRunning ? 'Interrupted, and trying again' : 'Failed';
+  if (criteria.start === 'live') {
+    if (!isRunning) return 'Stopped';
+    return cursor === null ? 'Starting…' : 'New records appear here';
+  }
+  if (isBrowsing(criteria) && records.length > 0) return 'Newest records';
+  if (isRunning) return isBrowsing(criteria) ? 'Loading…' : 'Searching';
   if (records.length > 0) return `Found ${plural(records.length, 'record')}`;
-  return isAtEnd ? 'Nothing found' : 'Nothing found yet';
+  if (!isAtEnd) return 'Nothing found yet';
+  if (!isBrowsing(criteria)) return 'Nothing found';
+  return criteria.shard === '' ? 'The stream has no records' : `Shard ${shortShardId(criteria.shard)} has no records`;
 }
 
 function Status({ search, criteria }: { search: RunningSearch; criteria: Criteria }) {
-  const { progress, isRunning, failure, stop } = search;
-  const isNewest = criteria.start === 'newest' && !hasFilter(criteria);
+  const { progress, isRunning, failure, startedAt, stop, goOn } = search;
+  const isNewest = isBrowsing(criteria);
+  const isLive = criteria.start === 'live';
   const total = progress.searched + progress.remaining;
   return (
     <div class="search-status">
       <div role="status">
-        {isNewest && !isRunning && (progress.records.length > 0 ? <b>Newest records</b> : 'The stream has no records.')}
-        {criteria.start === 'live' && <b>{isRunning ? 'New records appear here' : 'Stopped'}</b>}
-        {!isNewest && criteria.start !== 'live' && (
-          <>
-            <b>{isRunning ? 'Searching' : found(progress)}</b>{' '}
-            <span class="muted">
-              · searched {count(progress.searched)} of {plural(total, 'record')}
-              {progress.reachedAt !== null && (
-                <>
-                  , {isBackward(criteria.start) ? 'back' : 'up'} to <Time at={progress.reachedAt} />
-                </>
-              )}
-            </span>
-          </>
+        <b>{headline(search, criteria)}</b>
+        {isNewest && progress.cursor !== null && (
+          <span class="muted">
+            {' '}
+            · as of <Time at={startedAt} />
+          </span>
+        )}
+        {!isNewest && !isLive && progress.cursor !== null && (
+          <span class="muted">
+            {' '}
+            · searched {count(progress.searched)} of {plural(total, 'record')}
+            {progress.reachedAt !== null && (
+              <>
+                , {isBackward(criteria.start) ? 'back' : 'up'} to <Time at={progress.reachedAt} />
+              </>
+            )}
+          </span>
         )}
         {progress.incomplete > 0 && (
           <span class="text-Warning">
@@ -111,18 +134,20 @@ function Status({ search, criteria }: { search: RunningSearch; criteria: Criteri
           Stop
         </button>
       )}
-      {!progress.records.length && <GoOn search={search} criteria={criteria} />}
-      {failure && <Failure message={failure} />}
-      {!isNewest && total > 0 && criteria.start !== 'live' && (
-        <progress max={total} value={progress.searched} aria-label="Searched" />
+      {!isRunning && isLive && failure === null && (
+        <button type="button" class="button quiet" onClick={goOn}>
+          Continue
+        </button>
       )}
+      {!isLive && progress.records.length === 0 && <GoOn search={search} />}
+      {failure && <Failure message={failure} />}
+      {!isNewest && !isLive && total > 0 && <progress max={total} value={progress.searched} aria-label="Searched" />}
     </div>
   );
 }
 
-function GoOn({ search: { progress, isRunning, goOn }, criteria }: { search: RunningSearch; criteria: Criteria }) {
-  const isOver = isRunning || progress.isAtEnd || progress.cursor === null || criteria.start === 'live';
-  if (isOver) return null;
+function GoOn({ search: { progress, isRunning, goOn } }: { search: RunningSearch }) {
+  if (isRunning || progress.isAtEnd || progress.cursor === null) return null;
   return (
     <button type="button" class="button" onClick={goOn}>
       Go on: {plural(progress.remaining, 'record')} left

@@ -3,26 +3,20 @@ import { now } from '../api/client';
 import { TimeInput } from '../components/time-input';
 import { count, shortShardId } from '../format';
 import { Checkbox } from '../manage/fields';
-import { BOUNDS, type Criteria, type Start, isTime } from './criteria';
+import { BOUNDS, type Criteria, STARTS, type Start, isTime } from './criteria';
 
-const STARTS: Record<Start, string> = {
-  newest: 'Newest first',
-  before: 'Before a time',
-  since: 'Since a time',
-  at: 'At a sequence number',
-  oldest: 'Oldest first',
-  live: 'Live: only new records',
-};
+type Props = { criteria: Criteria; shards: string[]; closedShards: string[]; onSearch: (criteria: Criteria) => void };
 
-type Props = { criteria: Criteria; shards: string[]; onSearch: (criteria: Criteria) => void };
-
-export function SearchForm({ criteria, shards, onSearch }: Props) {
+export function SearchForm({ criteria, shards, closedShards, onSearch }: Props) {
   const [draft, setDraft] = useState(criteria);
   // An ordinary effect runs a frame later, and would drop what was typed until then.
   useLayoutEffect(() => setDraft(criteria), [JSON.stringify(criteria)]);
+  const closed = new Set(closedShards);
   const change = (values: Partial<Criteria>) => setDraft({ ...draft, ...values });
   const changeStart = (start: Start) => {
-    const next = { ...draft, start, value: isTime(start) ? String(now() - 3600_000) : '' };
+    // The inputs show whole seconds.
+    const second = Math.ceil(now() / 1000) * 1000;
+    const next = { ...draft, start, value: isTime(start) ? String(second - 3600_000) : '', until: String(second) };
     setDraft(next);
     if (start !== 'at' && !isTime(start)) onSearch(next);
   };
@@ -76,8 +70,14 @@ export function SearchForm({ criteria, shards, onSearch }: Props) {
       </label>
       {isTime(draft.start) && (
         <label class="field">
-          Time
+          {draft.start === 'period' ? 'From' : 'Time'}
           <TimeInput at={Number(draft.value)} onChange={(at) => change({ value: String(at) })} />
+        </label>
+      )}
+      {draft.start === 'period' && (
+        <label class="field">
+          Until
+          <TimeInput at={Number(draft.until)} min={Number(draft.value) + 1000} onChange={(at) => change({ until: String(at) })} />
         </label>
       )}
       {draft.start === 'at' && (
@@ -100,9 +100,10 @@ export function SearchForm({ criteria, shards, onSearch }: Props) {
           onChange={(event) => change({ shard: event.currentTarget.value })}
         >
           <option value="">{draft.start === 'at' ? 'Choose' : 'All'}</option>
-          {[...new Set([...shards, ...(draft.shard ? [draft.shard] : [])])].map((shard) => (
+          {[...new Set([...shards, ...closedShards, ...(draft.shard ? [draft.shard] : [])])].map((shard) => (
             <option key={shard} value={shard}>
               {shortShardId(shard)}
+              {closed.has(shard) && ' (closed)'}
             </option>
           ))}
         </select>

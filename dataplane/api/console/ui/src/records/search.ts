@@ -1,6 +1,6 @@
 /** Searches in steps of less than a second, and says after each how far it is. */
 
-import { call, now } from '../api/client';
+import { call } from '../api/client';
 import type { FoundRecord, SearchInput } from '../api/types';
 
 export type Progress = {
@@ -32,7 +32,6 @@ export const NOTHING: Progress = {
 };
 
 export const PAGE = 50;
-const MOST_NEWEST = 200;
 const MOST_LIVE_RECORDS = 500;
 const LIVE_INTERVAL_MS = 1000;
 
@@ -70,54 +69,11 @@ export async function* searchOn(
   );
 }
 
-/** The latest records, newest first. Searches go forward in time, so it first looks for a time with few records since then. */
-export async function* searchNewest(
-  search: SearchInput,
-  { rate, retention }: Activity,
-  cancel: AbortSignal,
-): AsyncGenerator<Progress> {
-  // A moving end could take the period past the records that were counted in it.
-  const end = now();
-  const since = (seconds: number) => (seconds < retention ? Math.round(end - seconds * 1000) : 'TrimHorizon');
-  const countSince = async (seconds: number) => {
-    const result = await call('SearchRecords', { ...search, From: since(seconds), Limit: 1 }, cancel);
-    return result.SearchedRecords + result.RemainingRecords;
-  };
-  const seconds = await findPeriod(countSince, rate > 0 ? (2 * PAGE) / rate : retention, retention);
-  let progress = NOTHING;
-  do {
-    progress = await step({ ...search, From: since(seconds), Limit: MOST_NEWEST }, progress, cancel);
-    progress.records = progress.records.slice(-PAGE);
-  } while (!progress.isAtEnd);
-  yield { ...progress, records: progress.records.reverse() };
-}
-
-/** Records per second now, and how long they are kept, in seconds. */
-export type Activity = { rate: number; retention: number };
-
-/** The seconds before now in which a page of records arrived, but not many more. */
-export async function findPeriod(
-  countSince: (seconds: number) => Promise<number>,
-  guess: number,
-  retention: number,
-): Promise<number> {
-  let [tooShort, tooLong] = [0.01, retention];
-  let seconds = Math.min(guess, retention);
-  while (tooLong - tooShort > 0.01) {
-    const records = await countSince(seconds);
-    if (records < PAGE && seconds < retention) tooShort = seconds;
-    else if (records > MOST_NEWEST) tooLong = seconds;
-    else return seconds;
-    seconds = Math.sqrt(tooShort * tooLong);
-  }
-  return tooLong;
-}
-
 /** New records as they arrive, newest first. */
-export async function* searchLive(search: SearchInput, cancel: AbortSignal): AsyncGenerator<Progress> {
-  let progress = NOTHING;
+export async function* searchLive(search: SearchInput, before: Progress, cancel: AbortSignal): AsyncGenerator<Progress> {
+  let progress = before;
   while (!cancel.aborted) {
-    const next = await step(search, { ...progress, records: [] }, cancel);
+    const next = await step({ ...search, Limit: MOST_LIVE_RECORDS }, { ...progress, records: [] }, cancel);
     progress = { ...next, records: [...next.records.reverse(), ...progress.records].slice(0, MOST_LIVE_RECORDS) };
     yield progress;
     if (progress.isAtEnd) await new Promise((resolve) => window.setTimeout(resolve, LIVE_INTERVAL_MS));

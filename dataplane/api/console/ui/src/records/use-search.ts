@@ -1,66 +1,52 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { call, now } from '../api/client';
+/** Runs a search while the page shows it. After a stop or an outage, it continues at its cursor. */
+
+import { useQuery } from '@tanstack/preact-query';
+import { call, isRefusal, messageOf, now } from '../api/client';
+import { queryClient } from '../api/queries';
 import type { SearchInput } from '../api/types';
-import { type Criteria, hasFilter, isBackward, searchOf } from './criteria';
-import { type Activity, NOTHING, type Progress, searchLive, searchNewest, searchOn } from './search';
+import { type Criteria, isBackward, searchOf } from './criteria';
+import { NOTHING, type Progress, searchLive, searchOn } from './search';
 import { searchBack } from './search-back';
 
-export type RunningSearch = {
-  progress: Progress;
-  isRunning: boolean;
-  failure: string | null;
-  goOn: () => void;
-  stop: () => void;
-};
+/** `startedAt` is the time up to which a search from the newest record has looked. */
+type State = { progress: Progress; failure: string | null; startedAt: number };
 
-function stepsOf(search: SearchInput, criteria: Criteria, activity: Activity, before: Progress, cancel: AbortSignal) {
-  const { start, bound } = criteria;
-  if (start === 'live') return searchLive(search, cancel);
-  if (start === 'newest' && !hasFilter(criteria)) return searchNewest(search, activity, cancel);
+export type RunningSearch = State & { isRunning: boolean; goOn: () => void; stop: () => void };
+
+function stepsOf(search: SearchInput, { start, bound }: Criteria, before: Progress, cancel: AbortSignal) {
+  if (start === 'live') return searchLive(search, before, cancel);
   if (!isBackward(start)) return searchOn(search, before, bound, cancel);
   return searchBack(search, before, { bound, now: Math.round(now()), ask: (input) => call('SearchRecords', input, cancel) });
 }
 
-/** Searches for `criteria`, and again from the start when they or `attempt` change. */
-export function useSearch(stream: string, criteria: Criteria, activity: Activity, attempt: number): RunningSearch {
-  const [progress, setProgress] = useState(NOTHING);
-  const [isRunning, setRunning] = useState(true);
-  const [failure, setFailure] = useState<string | null>(null);
-  const cancel = useRef(new AbortController());
-
-  const run = async (before: Progress) => {
-    cancel.current.abort();
-    const current = new AbortController();
-    cancel.current = current;
-    const steps = stepsOf(searchOf(stream, criteria), criteria, activity, before, current.signal);
-    setProgress(before);
-    setFailure(null);
-    setRunning(true);
-    try {
-      for await (const next of steps) {
-        if (current.signal.aborted) return;
-        setProgress(next);
+/** Searches for `criteria`, and again from the start when they or `version` change. */
+export function useSearch(stream: string, criteria: Criteria, version: string): RunningSearch {
+  const queryKey = ['search', stream, criteria, version];
+  const { data, fetchStatus, refetch } = useQuery({
+    queryKey,
+    staleTime: Infinity,
+    structuralSharing: false,
+    queryFn: async ({ signal }) => {
+      let state = queryClient.getQueryData<State>(queryKey) ?? { progress: NOTHING, failure: null, startedAt: now() };
+      const show = (change: Partial<State>) => {
+        state = { ...state, ...change };
+        if (!signal.aborted) queryClient.setQueryData(queryKey, state);
+      };
+      try {
+        for await (const progress of stepsOf(searchOf(stream, criteria), criteria, state.progress, signal)) {
+          show({ progress, failure: null });
+        }
+      } catch (error) {
+        show({ failure: messageOf(error) });
+        if (!isRefusal(error)) throw error;
       }
-    } catch (error) {
-      if (current.signal.aborted) return;
-      setFailure(error instanceof Error ? error.message : String(error));
-    }
-    setRunning(false);
-  };
-
-  useEffect(() => {
-    void run(NOTHING);
-    return () => cancel.current.abort();
-  }, [stream, JSON.stringify(criteria), attempt]);
-
-  return {
-    progress,
-    isRunning,
-    failure,
-    goOn: () => void run(progress),
-    stop: () => {
-      cancel.current.abort();
-      setRunning(false);
+      return state;
     },
+  });
+  return {
+    ...(data ?? { progress: NOTHING, failure: null, startedAt: now() }),
+    isRunning: fetchStatus !== 'idle',
+    goOn: () => void refetch(),
+    stop: () => void queryClient.cancelQueries({ queryKey }),
   };
 }

@@ -1,10 +1,10 @@
 /** The river with its time ranges and its legend. */
 
-import { useCallback, useRef } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 import { now } from '../api/client';
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import type { StreamHistory } from '../api/types';
-import { ErrorNotice } from '../components/error-notice';
+import { DataNotice } from '../components/data-notice';
 import { loadBackground, scaleBackground } from './colours';
 import { RiverPicture } from './river-picture';
 import { RANGES, SHORTEST, moveByKey, showLast, shownRange } from './time-range';
@@ -14,16 +14,17 @@ type Props = { stream: string; createdAt: number; standardRange: number };
 export function RiverPanel({ stream, createdAt, standardRange }: Props) {
   const { length, end } = shownRange(standardRange);
   // A range that follows the clock starts when the stream was created, if that is later.
-  const followClock = useCallback(
-    () => ({ StreamName: stream, Start: Math.max(now() - length, Math.min(createdAt, now() - SHORTEST)), End: now() }),
-    [stream, createdAt, length],
-  );
+  const followClock = () => ({
+    StreamName: stream,
+    Start: Math.max(now() - length, Math.min(createdAt, now() - SHORTEST)),
+    End: now(),
+  });
   const input = end === null ? { StreamName: stream } : { StreamName: stream, Start: end - length, End: end };
   const { data, error } = usePolled(
     'DescribeStreamHistory',
     input,
     end === null ? Math.max(2, length / 900_000) : 0,
-    end === null ? followClock : undefined,
+    end === null ? { key: length, input: followClock } : undefined,
   );
   const latest = useRef<StreamHistory | null>(null);
   latest.current = data ?? latest.current;
@@ -65,7 +66,7 @@ export function RiverPanel({ stream, createdAt, standardRange }: Props) {
           </button>
         </div>
       </header>
-      {error && <ErrorNotice error={error} />}
+      {error && <DataNotice data={history} error={error} />}
       {history ? <RiverPicture stream={stream} history={history} /> : <div class="river-area" style={{ height: '300px' }} />}
     </section>
   );

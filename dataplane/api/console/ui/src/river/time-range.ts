@@ -21,7 +21,7 @@ export type Shown = { length: number; end: number | null };
 
 export function shownRange(standard: number): Shown {
   const [from, to] = [Number(query.value.get('from')), Number(query.value.get('to'))];
-  if (from > 0 && to > from) return { length: to - from, end: to };
+  if (Number.isSafeInteger(from) && Number.isSafeInteger(to) && from > 0 && to > from) return { length: to - from, end: to };
   return { length: RANGES.find((range) => range.name === query.value.get('range'))?.length ?? standard, end: null };
 }
 

@@ -2,103 +2,145 @@
 
 import { useState } from 'preact/hooks';
 import { call } from '../api/client';
-import type { ShardDetails } from '../api/types';
+import type { ShardDetails, StreamDetails } from '../api/types';
 import { Dialog } from '../components/dialog';
 import { percent, shortShardId } from '../format';
 import { loadBackground } from '../river/colours';
+import { navigate, to } from '../router';
+import { may } from '../stream/stream-frame';
 
-type Action = { kind: 'split' } | { kind: 'merge'; index: number };
+type Split = NonNullable<ShardDetails['Split']>;
+type Merge = ShardDetails['Merges'][number];
 
-type Props = { stream: string; shard: ShardDetails; maySplit: boolean; mayMerge: boolean; onDone: () => void };
+/** A shard that opened this recently has no counted traffic yet. */
+const UNCOUNTED_MS = 15_000;
 
-export function ReshardActions({ stream, shard, maySplit, mayMerge, onDone }: Props) {
-  const [action, setAction] = useState<Action | null>(null);
-  const { Split: split, Merges: merges } = shard;
-  const close = () => setAction(null);
+type Props = { stream: StreamDetails; shard: ShardDetails };
+
+export function ReshardActions({ stream, shard }: Props) {
+  // A dialog keeps what the user has chosen, while the neighbours and the best place for a split change.
+  const [chosen, setChosen] = useState<{ split: Split } | { merge: Merge } | null>(null);
+  const split = may(stream, 'SplitShard') ? shard.Split : null;
+  const merges = may(stream, 'MergeShards') ? shard.Merges : [];
+  const dialog = { stream, shard, onClose: () => setChosen(null) };
   return (
     <>
-      {maySplit && split && (
-        <div class="reshard-action">
-          <Boxes loads={[shard.Load]} />
-          <span aria-hidden="true">→</span>
-          <Boxes loads={split.Shares.map((share) => share * shard.Load)} />
-          <button type="button" class="button" onClick={() => setAction({ kind: 'split' })}>
-            Split here
-          </button>
-        </div>
-      )}
-      {mayMerge &&
-        merges.map((merge, index) => (
-          <div key={merge.ShardToMerge} class="reshard-action">
-            <Boxes loads={[shard.Load, Math.max(0, merge.Load - shard.Load)]} />
-            <span aria-hidden="true">→</span>
-            <Boxes loads={[merge.Load]} />
-            <button type="button" class="button" onClick={() => setAction({ kind: 'merge', index })}>
-              Merge with {shortShardId(neighbour(shard, merge))}
-            </button>
+      {(split || merges.length > 0) && (
+        <section class="card" aria-labelledby="change-title">
+          <header>
+            <h2 id="change-title">Split or merge</h2>
+            <small>load of the shards before and after</small>
+          </header>
+          <div class="body">
+            {split && (
+              <Offer
+                title="Split here"
+                loads={isCounted(stream, shard.ShardId) && [[shard.Load], split.Shares.map((share) => share * shard.Load)]}
+                onClick={() => setChosen({ split })}
+              />
+            )}
+            {merges.map((merge) => (
+              <Offer
+                key={merge.ShardToMerge}
+                title={`Merge with ${shortShardId(neighbour(shard, merge))}`}
+                loads={areCounted(stream, merge) && [[shard.Load, Math.max(0, merge.Load - shard.Load)], [merge.Load]]}
+                onClick={() => setChosen({ merge })}
+              />
+            ))}
           </div>
-        ))}
-      {action?.kind === 'split' && split && (
-        <Dialog
-          title={`Split shard ${shortShardId(shard.ShardId)}?`}
-          action="Split"
-          onClose={close}
-          onConfirm={() =>
-            call('SplitShard', {
-              StreamName: stream,
-              ShardToSplit: shard.ShardId,
-              NewStartingHashKey: split.NewStartingHashKey,
-            }).then(onDone)
-          }
-        >
-          <p>
-            Two new shards take its place, with {percent(split.Shares[0])} and {percent(split.Shares[1])} of its load: they will
-            use {percent(split.Shares[0] * shard.Load)} and {percent(split.Shares[1] * shard.Load)} of the write limit.
-          </p>
-          <Consequence />
-        </Dialog>
+        </section>
       )}
-      {action?.kind === 'merge' && merges[action.index] && (
-        <MergeDialog stream={stream} shard={shard} merge={merges[action.index]!} onClose={close} onDone={onDone} />
-      )}
+      {chosen && ('split' in chosen ? <SplitDialog {...dialog} {...chosen} /> : <MergeDialog {...dialog} {...chosen} />)}
     </>
   );
 }
 
-type Merge = ShardDetails['Merges'][number];
-
 const neighbour = (shard: ShardDetails, merge: Merge): string =>
   merge.ShardToMerge === shard.ShardId ? merge.AdjacentShardToMerge : merge.ShardToMerge;
 
-function MergeDialog({
-  stream,
-  shard,
-  merge,
-  onClose,
-  onDone,
-}: {
-  stream: string;
-  shard: ShardDetails;
-  merge: Merge;
-  onClose: () => void;
-  onDone: () => void;
-}) {
-  const { ShardToMerge, AdjacentShardToMerge, Load: load } = merge;
+const isCounted = (stream: StreamDetails, id: string): boolean =>
+  stream.Shards.some((shard) => shard.ShardId === id && stream.Now - (shard.OpenedAt ?? 0) >= UNCOUNTED_MS);
+
+const areCounted = (stream: StreamDetails, merge: Merge): boolean =>
+  isCounted(stream, merge.ShardToMerge) && isCounted(stream, merge.AdjacentShardToMerge);
+
+const UNKNOWN_LOAD = 'The load of a new shard is not known yet.';
+
+/** `loads` are those before and after. */
+function Offer({ title, loads, onClick }: { title: string; loads: [number[], number[]] | false; onClick: () => void }) {
+  return (
+    <div class="reshard-action">
+      {loads ? (
+        <>
+          <Boxes loads={loads[0]} />
+          <span aria-hidden="true">→</span>
+          <Boxes loads={loads[1]} />
+        </>
+      ) : (
+        <span class="muted">{UNKNOWN_LOAD}</span>
+      )}
+      <button type="button" class="button" onClick={onClick}>
+        {title}
+      </button>
+    </div>
+  );
+}
+
+function SplitDialog({ stream, shard, split, onClose }: Props & { split: Split; onClose: () => void }) {
+  const { StreamName } = stream;
+  const [lower, upper] = split.Shares;
+  const input = { StreamName, ShardToSplit: shard.ShardId, NewStartingHashKey: split.NewStartingHashKey };
   return (
     <Dialog
-      title={`Merge shards ${shortShardId(shard.ShardId)} and ${shortShardId(neighbour(shard, merge))}?`}
-      action="Merge"
+      title={`Split shard ${shortShardId(shard.ShardId)} of ${StreamName}?`}
+      action="Split"
+      isDisabled={shard.Split === null}
       onClose={onClose}
-      onConfirm={() => call('MergeShards', { StreamName: stream, ShardToMerge, AdjacentShardToMerge }).then(onDone)}
+      onConfirm={() => call('SplitShard', input).then(() => navigate(to('streams', StreamName)))}
     >
-      <p>
-        One new shard takes their place. It will use {percent(load)} of the write limit.
-        {load > 1 && <b class="text-Error"> It will throttle records, because their load together is above its limit.</b>}
-      </p>
+      {shard.Split === null ? (
+        <Outdated />
+      ) : (
+        <p>
+          Two new shards take its place, with {percent(lower)} and {percent(upper)} of its load.{' '}
+          {isCounted(stream, shard.ShardId)
+            ? `They will use ${percent(lower * shard.Load)} and ${percent(upper * shard.Load)} of the write limit.`
+            : UNKNOWN_LOAD}
+        </p>
+      )}
       <Consequence />
     </Dialog>
   );
 }
+
+function MergeDialog({ stream, shard, merge, onClose }: Props & { merge: Merge; onClose: () => void }) {
+  const { StreamName } = stream;
+  const input = { StreamName, ShardToMerge: merge.ShardToMerge, AdjacentShardToMerge: merge.AdjacentShardToMerge };
+  const other = neighbour(shard, merge);
+  const current = shard.Merges.find((it) => neighbour(shard, it) === other);
+  return (
+    <Dialog
+      title={`Merge shards ${shortShardId(shard.ShardId)} and ${shortShardId(other)} of ${StreamName}?`}
+      action="Merge"
+      isDisabled={!current}
+      onClose={onClose}
+      onConfirm={() => call('MergeShards', input).then(() => navigate(to('streams', StreamName)))}
+    >
+      {current ? (
+        <p>
+          One new shard takes their place.{' '}
+          {areCounted(stream, merge) ? `It will use ${percent(current.Load)} of the write limit.` : UNKNOWN_LOAD}
+          {current.Load > 1 && <b class="text-Error"> It will throttle records, because their load together is above its limit.</b>}
+        </p>
+      ) : (
+        <Outdated />
+      )}
+      <Consequence />
+    </Dialog>
+  );
+}
+
+const Outdated = () => <p class="text-Warning">The shards have changed since you opened this dialog. Cancel, and choose again.</p>;
 
 const Consequence = () => (
   <p class="muted">The stream serves on. Consumers read the old records first, and then those of the new shards.</p>

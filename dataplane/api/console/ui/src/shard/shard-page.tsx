@@ -1,14 +1,13 @@
 /** One shard: its traffic, its hottest keys, and what to do about them. */
 
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import type { ShardDetails } from '../api/types';
-import { ErrorNotice } from '../components/error-notice';
+import { DataNotice } from '../components/data-notice';
 import { Heading } from '../components/heading';
 import { LoadBar } from '../components/load-bar';
 import { Time } from '../components/time';
 import { percent, recordsPerSecond, shortShardId } from '../format';
-import { navigate, to } from '../router';
-import { may } from '../stream/stream-frame';
+import { to } from '../router';
 import { HotKeys } from './hot-keys';
 import { ReshardActions } from './reshard-actions';
 import { TrafficChart } from './traffic-chart';
@@ -17,10 +16,7 @@ type Props = { stream: string; shard: string };
 
 export function ShardPage({ stream, shard: id }: Props) {
   const { data: shard, error } = usePolled('DescribeShardStatus', { StreamName: stream, ShardId: id }, 2);
-  const { data: details } = usePolled('DescribeStreamStatus', { StreamName: stream }, 10);
-  const maySplit = details !== null && may(details, 'SplitShard');
-  const mayMerge = details !== null && may(details, 'MergeShards');
-  const hasActions = shard && ((maySplit && shard.Split) || (mayMerge && shard.Merges.length > 0));
+  const { data: details } = usePolled('DescribeStreamStatus', { StreamName: stream }, 2);
   return (
     <>
       <p class="path">
@@ -29,7 +25,7 @@ export function ShardPage({ stream, shard: id }: Props) {
       <Heading title={`Shard ${shortShardId(id)}`} context={stream}>
         {shard && <State shard={shard} />}
       </Heading>
-      {error && <ErrorNotice error={error} />}
+      <DataNotice data={shard} error={error} />
       {shard && (
         <div class="columns shard">
           <div class="column">
@@ -56,23 +52,7 @@ export function ShardPage({ stream, shard: id }: Props) {
                 <HotKeys keys={shard.HotKeys} />
               </div>
             </section>
-            {hasActions && (
-              <section class="card" aria-labelledby="change-title">
-                <header>
-                  <h2 id="change-title">Split or merge</h2>
-                  <small>load of the shards before and after</small>
-                </header>
-                <div class="body">
-                  <ReshardActions
-                    stream={stream}
-                    shard={shard}
-                    maySplit={maySplit}
-                    mayMerge={mayMerge}
-                    onDone={() => navigate(to('streams', stream))}
-                  />
-                </div>
-              </section>
-            )}
+            {details && <ReshardActions key={details.CreatedAt} stream={details} shard={shard} />}
           </div>
         </div>
       )}

@@ -1,25 +1,31 @@
 /** The title and the tabs of a stream, and what its screens share. */
 
-import type { ComponentChildren } from 'preact';
+import { type ComponentChildren, Fragment } from 'preact';
+import { useEffect } from 'preact/hooks';
 import { session } from '../api/client';
-import { usePolled } from '../api/poll';
+import { usePolled } from '../api/queries';
 import type { StreamDetails } from '../api/types';
-import { ErrorNotice } from '../components/error-notice';
+import { DataNotice } from '../components/data-notice';
 import { Heading } from '../components/heading';
 import { LevelMark } from '../components/level';
 import { Message } from '../components/message';
 import { duration, plural, shorten } from '../format';
 import { ManageButtons, PurgeButton } from '../manage/buttons';
+import { task } from '../manage/task';
 import { to } from '../router';
 
-type Change = 'PutRecord' | 'SplitShard' | 'MergeShards' | 'UpdatePipe' | 'ResetConsumer' | 'PurgeStream';
-type Action = Change | 'GetRecords' | 'ListStreamConsumers';
+const READS = ['GetRecords', 'ListStreamConsumers'] as const;
 
-const CHANGES: Action[] = ['PutRecord', 'SplitShard', 'MergeShards', 'UpdatePipe', 'ResetConsumer', 'PurgeStream'];
+type Change = 'PutRecord' | 'SplitShard' | 'MergeShards' | 'UpdatePipe' | 'ResetConsumer' | 'CreateQueue';
+type Action = (typeof READS)[number] | Change | 'EditStream' | 'PurgeStream' | 'DeleteStream';
 
-/** Whether to show an action on this stream. */
+/** Whether to offer an action: the user has the permission, and the stream is in a state that allows it. */
 export function may(stream: StreamDetails, action: Action): boolean {
-  return stream.Allowed.includes(action) && !(session.value?.IsReadOnly && CHANGES.includes(action));
+  if (!stream.Allowed.includes(action)) return false;
+  if (READS.some((read) => read === action)) return true;
+  if (session.value?.IsReadOnly || stream.Status === 'DELETING') return false;
+  const isReshard = action === 'SplitShard' || action === 'MergeShards';
+  return !isReshard || (stream.Mode !== 'ON_DEMAND' && stream.Status === 'ACTIVE');
 }
 
 type Screen = 'overview' | 'records' | 'consumers' | 'queues' | 'autoscaler';
@@ -39,7 +45,7 @@ function hasTab(screen: Screen, stream: StreamDetails | null): boolean {
     case 'consumers':
       return stream !== null && may(stream, 'ListStreamConsumers');
     case 'queues':
-      return stream !== null && (stream.Queues.length > 0 || !session.value?.IsReadOnly);
+      return stream !== null && (stream.Queues.length > 0 || may(stream, 'CreateQueue'));
     default:
       return true;
   }
@@ -48,11 +54,13 @@ function hasTab(screen: Screen, stream: StreamDetails | null): boolean {
 type Props = {
   name: string;
   screen: Screen;
-  children: (stream: StreamDetails, refresh: () => void) => ComponentChildren;
+  children: (stream: StreamDetails) => ComponentChildren;
 };
 
 export function StreamFrame({ name, screen, children }: Props) {
-  const { data: stream, error, refresh } = usePolled('DescribeStreamStatus', { StreamName: name }, 2);
+  const { data: stream, error } = usePolled('DescribeStreamStatus', { StreamName: name }, 2);
+  // An open dialog is about this stream, and not about a later one with its name.
+  useEffect(() => (stream ? () => void (task.value = null) : undefined), [stream?.CreatedAt]);
   const screens = (Object.keys(TITLES) as Screen[]).filter((it) => it === screen || hasTab(it, stream));
   return (
     <>
@@ -70,7 +78,9 @@ export function StreamFrame({ name, screen, children }: Props) {
         )}
         {stream && <Settings stream={stream} />}
         {stream && may(stream, 'PurgeStream') && <PurgeButton name={name} />}
-        {stream && <ManageButtons kind="DataStream" name={name} />}
+        {stream && (
+          <ManageButtons kind="DataStream" name={name} mayEdit={may(stream, 'EditStream')} mayDelete={may(stream, 'DeleteStream')} />
+        )}
       </Heading>
       <nav class="tabs" aria-label={name}>
         {screens.map((it) => (
@@ -83,8 +93,8 @@ export function StreamFrame({ name, screen, children }: Props) {
           </a>
         ))}
       </nav>
-      {error && <ErrorNotice error={error} />}
-      {stream && children(stream, refresh)}
+      <DataNotice data={stream} error={error} />
+      {stream && <Fragment key={stream.CreatedAt}>{children(stream)}</Fragment>}
     </>
   );
 }

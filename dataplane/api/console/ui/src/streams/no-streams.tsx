@@ -12,7 +12,7 @@ export const NoStreams = () => (
         : 'There is no stream yet. A stream keeps the records that producers put, for any number of consumers.'}
     </p>
     <p>
-      <CreateButton kind="DataStream" isPrimary={!session.value?.IsLimited} />
+      <CreateButton kind="DataStream" isAllowed={session.value?.MayCreateStreams} isPrimary={!session.value?.IsLimited} />
     </p>
     {!session.value?.IsLimited && (
       <p>

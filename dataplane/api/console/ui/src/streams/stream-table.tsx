@@ -8,7 +8,7 @@ import { bytes, bytesPerSecond, count, duration, shorten } from '../format';
 import { to } from '../router';
 import { type Column, type Order, storedBytes } from './order';
 
-const COLUMNS: { column: Column; title: string; isNumber?: boolean }[] = [
+export const COLUMNS: { column: Column; title: string; isNumber?: boolean }[] = [
   { column: 'name', title: 'Name' },
   { column: 'health', title: 'Health' },
   { column: 'shards', title: 'Shards', isNumber: true },

@@ -1,23 +1,24 @@
 /** All streams: those that need someone come first. */
 
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { usePolled } from '../api/poll';
+import { session } from '../api/client';
+import { usePolled } from '../api/queries';
 import type { StreamStatus } from '../api/types';
-import { ErrorNotice } from '../components/error-notice';
+import { DataNotice } from '../components/data-notice';
 import { Heading } from '../components/heading';
 import { count } from '../format';
 import { CreateButton } from '../manage/buttons';
 import { query, setQuery } from '../router';
 import { NoStreams } from './no-streams';
 import { type Column, type Order, healthRank, sortStreams } from './order';
-import { StreamTable } from './stream-table';
+import { COLUMNS, StreamTable } from './stream-table';
 import { Totals } from './totals';
 
 /** Rows keep their place for this long while their numbers change. */
 const ORDER_SECONDS = 30;
 
 const orderOf = (text: string | null): Order => ({
-  column: (text?.replace('-', '') ?? 'health') as Column,
+  column: COLUMNS.find(({ column }) => column === text?.replace('-', ''))?.column ?? 'health',
   isReversed: text?.startsWith('-') ?? false,
 });
 
@@ -37,9 +38,9 @@ export function StreamsPage() {
     <>
       <Heading title="Streams">
         <SearchBox value={search} />
-        {!isFirstUse && <CreateButton kind="DataStream" />}
+        {!isFirstUse && <CreateButton kind="DataStream" isAllowed={session.value?.MayCreateStreams} />}
       </Heading>
-      {error && <ErrorNotice error={error} />}
+      <DataNotice data={data} error={error} />
       {data && <Totals streams={data.Streams} backup={data.Backup} />}
       {data?.Streams.length === 0 && <NoStreams />}
       {data && data.Streams.length > 0 && <StreamTable streams={streams} order={orderOf(sort)} onOrder={changeOrder} />}
@@ -53,7 +54,7 @@ export function StreamsPage() {
 }
 
 function useSteadyOrder(streams: StreamStatus[], search: string, sort: string | null, now: number): StreamStatus[] {
-  const levels = streams.map(healthRank).join('');
+  const levels = streams.map((stream) => `${stream.StreamName} ${healthRank(stream)}`).join(' ');
   const period = Math.floor(now / 1000 / ORDER_SECONDS);
   const names = useMemo(() => {
     const words = search.toLowerCase().split(/\s+/);

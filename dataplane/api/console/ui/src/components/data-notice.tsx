@@ -1,6 +1,6 @@
-/** What a page shows instead of data. */
+/** Says why a page has no data, or no current data. */
 
-import type { ApiError } from '../api/client';
+import type { Polled } from '../api/queries';
 import { to } from '../router';
 import { Message } from './message';
 
@@ -9,13 +9,16 @@ const ADVICE: Record<string, string> = {
   ResourceNotFoundException: 'It may have been deleted, or the name is misspelled.',
 };
 
-export function ErrorNotice({ error }: { error: ApiError }) {
+export function DataNotice({ data, error }: Polled<unknown>) {
+  if (error === null) return data === null ? <p class="empty loading">Loading…</p> : null;
   return (
     <div class="notice error" role="alert">
       <span>
         <Message text={error.message} />
       </span>
-      <small>{ADVICE[error.type] ?? 'The page tries again by itself.'}</small>
+      <small>
+        {ADVICE[error.type] ?? `${data === null ? '' : 'The data below is from before this error. '}The page tries again by itself.`}
+      </small>
       <a href={to()}>All streams</a>
     </div>
   );

@@ -15,6 +15,7 @@ mod confirmation;
 pub mod consumers;
 mod documents;
 pub mod failover;
+pub mod faults;
 pub mod get;
 pub mod kubectl;
 pub mod manifests;

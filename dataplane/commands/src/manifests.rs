@@ -335,7 +335,9 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
 /// A pipe may be applied before its streams, but a missing stream is more often a misspelt one.
 async fn warn_of_missing_streams(kinesis: &Kinesis, manifests: &Manifests) {
     for pipe in &manifests.pipes {
-        for name in std::iter::once(pipe.local_stream()).chain(pipe.failure_stream.as_deref()) {
+        // A mirror creates its target, with the settings of its source.
+        let source = pipe.source.is_none().then(|| pipe.local_stream());
+        for name in source.into_iter().chain(pipe.failure_stream.as_deref()) {
             let mut in_files = manifests.streams.iter();
             if !in_files.any(|stream| stream.stream_name == name)
                 && let Err(Failure::Call(error)) =

@@ -12,8 +12,8 @@ use std::process::ExitCode;
 
 use anabranch_client::command::{Failure, Outcome, block_on};
 use anabranch_commands::{
-    bench, channels, completions, consumers, failover, get, kubectl, manifests, pipe, put, queue,
-    records, reshard, shards, status, streams, support_bundle, tail,
+    bench, channels, completions, consumers, failover, faults, get, kubectl, manifests, pipe, put,
+    queue, records, reshard, shards, status, streams, support_bundle, tail,
 };
 use anabranch_server::maintenance::{backup, check, restore};
 use anabranch_server::{cluster, runtime, standalone};
@@ -101,6 +101,7 @@ enum Command {
     Failover(failover::FailoverArgs),
     Shards(shards::ShardsArgs),
     Reshard(reshard::ReshardArgs),
+    Faults(Box<faults::FaultsArgs>),
     Bench(bench::BenchArgs),
     SupportBundle(Box<support_bundle::SupportBundleArgs>),
     Completions(completions::CompletionsArgs),
@@ -202,6 +203,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Channels(args) => block_on(channels::run(args)),
         Command::Consumers(args) => block_on(consumers::run(args)),
         Command::Failover(args) => block_on(failover::run(args)),
+        Command::Faults(args) => block_on(faults::run(*args)),
         Command::Queue(args) => block_on(queue::run(*args)),
         Command::Pipe(args) => runtime::build(None)?.block_on(pipe::run(*args)),
         Command::Reshard(args) => block_on(reshard::run(args)),

@@ -93,6 +93,7 @@ impl Gateway {
             pipes: None,
             formats: None,
             channels: None,
+            faults: None,
             // Shared by all gateways, so that an iterator works with each of them.
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
             keys,
@@ -140,6 +141,7 @@ impl Gateway {
             anabranch_gateway::Client {
                 invocation,
                 is_kpl: false,
+                meets_faults: false,
             },
         )
         .await;

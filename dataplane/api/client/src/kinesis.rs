@@ -107,6 +107,12 @@ impl Operation {
     pub const PURGE_STREAM: Self = Self::own("PurgeStream");
     /// Returns up to which time the records of a stream are purged.
     pub const DESCRIBE_PURGE: Self = Self::own("DescribePurge");
+    /// Adds a rule that makes the calls on a stream fail.
+    pub const ADD_FAULT: Self = Self::own("AddFault");
+    /// Lists these rules.
+    pub const LIST_FAULTS: Self = Self::own("ListFaults");
+    /// Removes them.
+    pub const CLEAR_FAULTS: Self = Self::own("ClearFaults");
 
     const fn own(name: &'static str) -> Self {
         Self { name, is_own: true }

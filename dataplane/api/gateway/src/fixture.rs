@@ -45,6 +45,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         pipes: None,
         formats: None,
         channels: None,
+        faults: None,
         subscriptions: Subscriptions::new(1),
         token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
         keys: Arc::new(KeyFile::none()),

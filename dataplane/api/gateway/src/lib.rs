@@ -15,6 +15,7 @@ mod credentials;
 mod deliveries;
 mod failed_puts;
 mod fanout;
+mod faults;
 #[cfg(test)]
 mod fixture;
 mod http;
@@ -40,6 +41,7 @@ pub use credentials::{
 };
 pub use failed_puts::FailedPuts;
 pub use fanout::{EventStream, Subscriptions, store_positions};
+pub use faults::Faults;
 pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission};
 pub use long_calls::LongCalls;
 pub use metrics::Metrics;

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 use crate::audit::RoutineChanges;
 use crate::failed_puts::FailedPuts;
 use crate::fanout::Subscriptions;
+use crate::faults::Faults;
 use crate::long_calls::LongCalls;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
@@ -46,6 +47,8 @@ pub struct Services {
     pub formats: Option<Formats>,
     /// `None` if the installation has turned channels off.
     pub channels: Option<Arc<Channels>>,
+    /// The rules with which tests make calls fail. `None` unless a single server was started for that.
+    pub faults: Option<Arc<Faults>>,
     /// The open `SubscribeToShard` streams of this process.
     pub subscriptions: Arc<Subscriptions>,
     /// Encrypts and decrypts shard iterators, page tokens and receipt handles.

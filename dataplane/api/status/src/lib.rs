@@ -9,6 +9,7 @@
 
 mod backup;
 mod details;
+pub mod fault_rules;
 #[cfg(test)]
 mod faults_test;
 mod gateways;
@@ -59,6 +60,8 @@ pub struct Sources<'a> {
     pub shards: &'a dyn ShardClient,
     pub queues: &'a anabranch_queues::Queues,
     pub keys: &'a anabranch_shard_api::KeyFile,
+    /// The rules with which a test makes calls fail.
+    pub faults: &'a [fault_rules::FaultStatus],
     pub audience: Audience,
     pub now: Timestamp,
 }

@@ -232,6 +232,10 @@ pub(crate) async fn status(
         pipes,
     };
     let mut own_problems = Vec::from_iter(crate::size_limit::problem(sources, stream).await);
+    own_problems.extend(crate::fault_rules::problems(
+        sources.faults,
+        stream.name.as_str(),
+    ));
     own_problems.extend(problems(&facts));
     own_problems.extend(queues::all_problems(queues, &servers.of_queues));
     let problems = with_problems(stream, servers, own_problems);

@@ -337,6 +337,7 @@ async fn services(
     let token_key = follow_token_key(path, secret, delay, options.state_cache(), tasks).await?;
 
     let parts = ServiceParts {
+        faults: None,
         backend: Backend::of_cluster(
             Arc::clone(catalog) as _,
             Arc::clone(catalog) as _,

@@ -15,8 +15,8 @@ use anabranch_channels::Channels;
 use anabranch_consumers::{LagCache, PositionCache};
 use anabranch_formats::Formats;
 use anabranch_gateway::{
-    CallRates, FailedPuts, InvocationIds, LongCalls, Metrics, ResponseBudget, RoutineChanges,
-    Services, Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
+    CallRates, FailedPuts, Faults, InvocationIds, LongCalls, Metrics, ResponseBudget,
+    RoutineChanges, Services, Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
 };
 use anabranch_net::{RELOAD_INTERVAL, Source, WatchedFile};
 use anabranch_process::{Clock, Entropy, Tasks};
@@ -76,6 +76,7 @@ pub struct ServiceParts {
     pub pipes: Option<Arc<dyn PipeCatalog>>,
     pub formats: Option<Formats>,
     pub channels: Option<Arc<Channels>>,
+    pub faults: Option<Arc<Faults>>,
     pub token_key: Arc<TokenKeys>,
     pub keys: Arc<KeyFile>,
     pub clock: Arc<dyn Clock>,
@@ -107,6 +108,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         pipes: parts.pipes,
         formats: parts.formats,
         channels: parts.channels,
+        faults: parts.faults,
         token_key: parts.token_key,
         keys: parts.keys,
         clock: parts.clock,

@@ -198,6 +198,8 @@ pub(super) async fn assemble_on(
             Arc::clone(&pipes) as _,
             options.limits.channel_freshness_min,
         )),
+        faults: (options.testing.allow_faults)
+            .then(|| anabranch_gateway::Faults::new(super::serve::OWN_KEY_ID)),
         token_key: Arc::new(token_key(&*store, &*entropy).await?.into()),
         keys,
         clock,

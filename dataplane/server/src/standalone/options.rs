@@ -45,6 +45,8 @@ pub struct StandaloneOptions {
     #[command(flatten)]
     pub autoscaling: AutoscalingOptions,
     #[command(flatten)]
+    pub testing: TestingOptions,
+    #[command(flatten)]
     pub resources: ResourceOptions,
     #[command(flatten)]
     pub memory: MemoryOptions,
@@ -84,6 +86,18 @@ pub struct AutoscalingOptions {
         value_parser = BoolishValueParser::new()
     )]
     pub no_autoscaling: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Tests")]
+pub struct TestingOptions {
+    /// Accept the rules of `anabranch faults`, which make calls fail. For the tests of an application
+    #[arg(
+        long, value_name = "true|false", env = "ANABRANCH_ALLOW_FAULTS", default_value = "false",
+        default_missing_value = "true", num_args = 0..=1, require_equals = true, hide_possible_values = true,
+        value_parser = BoolishValueParser::new()
+    )]
+    pub allow_faults: bool,
 }
 
 impl StandaloneOptions {

@@ -137,6 +137,8 @@ impl Gateway {
             protocol::classify(head, &[]).map_err(or_other_service)?;
         }
         let mut client = Client::of(&parts.headers);
+        let faults = self.services.faults.as_ref();
+        client.meets_faults = faults.is_some_and(|it| !it.spares(&parts.headers));
         let put = put_of(head);
         let mut throttle = |PutHead { action, codec }, cause: Overload| {
             let kind = ErrorKind::ProvisionedThroughputExceededException;

@@ -17,6 +17,7 @@ use super::{
     settle_queue_records, subscribe_to_shard,
 };
 use crate::access::{self, Access, Admitted, Authorized};
+use crate::faults::Injection;
 use crate::operations::OperationOutput;
 use crate::request::addressing::StreamAddress;
 use crate::request::call_rates;
@@ -31,6 +32,8 @@ pub struct Client<'a> {
     pub invocation: Option<Invocation<'a>>,
     /// Whether it is the Kinesis Producer Library.
     pub is_kpl: bool,
+    /// Whether the rules with which tests make calls fail apply to it.
+    pub meets_faults: bool,
 }
 
 impl<'a> Client<'a> {
@@ -41,6 +44,7 @@ impl<'a> Client<'a> {
         Self {
             invocation: Invocation::of(headers),
             is_kpl: agent.is_some_and(|it| it.contains("KinesisProducerLibrary/")),
+            meets_faults: false,
         }
     }
 
@@ -78,7 +82,16 @@ pub async fn dispatch(
     };
     let result = match admit(services, caller, &request) {
         Ok(admitted) => {
-            let result = execute(services, caller, codec, request, client).await;
+            let faults = services.faults.as_ref().filter(|_| client.meets_faults);
+            let result = match faults.and_then(|it| it.for_call(services, &request)) {
+                Some(injection) => {
+                    Box::pin(execute_with_faults(
+                        services, caller, codec, request, client, injection,
+                    ))
+                    .await
+                }
+                None => execute(services, caller, codec, request, client, None).await,
+            };
             admitted.finish(result).map(Authorized::into_output)
         }
         Err(error) => Err(error),
@@ -122,12 +135,30 @@ fn admit(services: &Services, caller: &Caller, request: &Request) -> Result<Admi
     access.admit(&access::kinesis::declare(&access, request)?)
 }
 
+async fn execute_with_faults(
+    services: &Arc<Services>,
+    caller: &Caller,
+    codec: Codec,
+    request: Request,
+    mut client: Client<'_>,
+    injection: Injection,
+) -> Result<OperationOutput, ApiError> {
+    injection.before().await?;
+    if injection.fails_after_store() {
+        // AWS stores the retry of such a put again, and the test is meant to see these duplicates.
+        client.invocation = None;
+    }
+    let output = execute(services, caller, codec, request, client, Some(&injection)).await?;
+    injection.after(output)
+}
+
 async fn execute(
     services: &Arc<Services>,
     caller: &Caller,
     codec: Codec,
     request: Request,
     client: Client<'_>,
+    injection: Option<&Injection>,
 ) -> Result<OperationOutput, ApiError> {
     call_rates::admit(services, &request)?;
     if channels::concerns(&request) {
@@ -143,7 +174,8 @@ async fn execute(
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
         Request::PutRecords(input) => {
-            let output = put_records::execute(services, sender, client.producer(), input).await?;
+            let output =
+                put_records::execute(services, sender, client.producer(), injection, input).await?;
             Ok(OperationOutput::Body(encode(codec, &output)))
         }
         Request::GetShardIterator(input) => {

@@ -12,6 +12,7 @@ use anabranch_wire::shapes::{
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 use bytes::BytesMut;
 
+use crate::faults::Injection;
 use crate::request::put::RecordPlace;
 use crate::request::records::NumberTexts;
 use crate::request::{addressing, put};
@@ -23,6 +24,7 @@ pub(crate) async fn execute(
     services: &Services,
     sender: Option<Sender<'_>>,
     producer: Producer,
+    injection: Option<&Injection>,
     mut input: PutRecordsInput,
 ) -> Result<PutRecordsOutput, ApiError> {
     let snapshot = services.snapshot();
@@ -33,10 +35,15 @@ pub(crate) async fn execute(
     let wants_leadership = input.wants_leadership == Some(true);
     put::check_encryption(&stream, input.requires_encryption)?;
     let returned = remove_returned_copies(services, &stream, &mut input);
-    let records = validate(services, &stream, input)?;
+    let mut records = validate(services, &stream, input)?;
     let encryption_key = put::key_for_records(services, &stream, records.len(), dry_run)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;
-    let outcomes = put::store(services, sender, producer, &stream, encryption_key, records).await?;
+    let injected = injection.map_or_else(Vec::new, |it| it.throttle(&stream, &mut records));
+    let mut outcomes =
+        put::store(services, sender, producer, &stream, encryption_key, records).await?;
+    for (place, outcome) in injected {
+        outcomes.insert(place, outcome);
+    }
     let mut output = create_output(snapshot.account.id, &stream, &outcomes);
     if wants_leadership {
         for (result, outcome) in output.records.iter_mut().zip(&outcomes) {

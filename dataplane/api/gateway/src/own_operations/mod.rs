@@ -8,6 +8,7 @@ mod consumers;
 mod dead_letters;
 mod entries;
 mod failover;
+mod faults;
 mod format;
 mod manifests;
 mod pipe_catalog;
@@ -32,6 +33,7 @@ use anabranch_pipe_api::failover::{
 use anabranch_pipe_api::pipe_state::UpdatePipeInput;
 use anabranch_pipe_api::purge::DescribePurgeInput;
 use anabranch_status::SearchInput;
+use anabranch_status::fault_rules::FaultRule;
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::{Action, ApiError, ErrorKind, own_limits};
 use bytes::Bytes;
@@ -113,6 +115,11 @@ macro_rules! operations {
 // Most operations need the action of AWS that reveals or changes the same.
 operations! {
     |services, access, call, body, input|
+    AddFault: Writes {
+        input: parse::<FaultRule>(body),
+        needs: Declaration::new(call.name, call.audited(), call.name, access.stream_named(&input.stream_name)),
+        run: output(&faults::add(services, input)?),
+    }
     ApplyManifests: Writes {
         input: ManifestRequest::parse_apply(body),
         needs: input.declare(access, call.name),
@@ -122,6 +129,14 @@ operations! {
         input: parse::<CheckRecordInput>(body),
         needs: call.on_stream(Audit::Never, Action::GetRecords, &input.stream_name),
         run: output(&check_record::check(services, &input).await?),
+    }
+    ClearFaults: Writes {
+        input: parse::<faults::ClearFaultsInput>(body),
+        needs: match &input.stream_name {
+            Some(stream) => Declaration::new(call.name, call.audited(), OwnOperation::AddFault.permission(), access.stream_named(stream)),
+            None => Declaration::for_every_caller(call.name, call.audited()),
+        },
+        run: output(&faults::clear(services, access, &input)?),
     }
     DeleteManifests: Writes {
         input: ManifestRequest::parse_delete(body),
@@ -201,6 +216,10 @@ operations! {
         input: parse::<ListDeadLettersInput>(body),
         needs: call.on_pipe(call.audited(), Action::GetRecords.permission(), &input.pipe_name),
         run: output(&dead_letters::list(services, access, input).await?),
+    }
+    ListFaults: Reads {
+        needs: Declaration::for_every_caller(call.name, Audit::Never),
+        run: output(&faults::list(services, access)),
     }
     ListPipes: Reads {
         needs: Declaration::for_every_caller(call.name, Audit::Never),

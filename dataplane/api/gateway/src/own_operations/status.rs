@@ -22,7 +22,7 @@ use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
 
-use super::{OwnOperation, find_stream, pipes};
+use super::{OwnOperation, faults, find_stream, pipes};
 use crate::access::Access;
 use crate::access::kinesis::ASSOCIATE_STREAMS_WITH_QUEUE;
 use crate::services::{Services, outlast_election};
@@ -92,6 +92,7 @@ pub(super) fn sources<'a>(
         shards: &*services.shards,
         queues: &services.queues,
         keys: &services.keys,
+        faults: &[],
         audience: audience(access),
         now,
     }
@@ -173,7 +174,10 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
         roles: &all.roles,
         unavailable: all.unavailable.as_deref(),
     };
-    let sources = sources(services, access, &snapshot, now);
+    let sources = Sources {
+        faults: &faults::list(services, access).faults,
+        ..sources(services, access, &snapshot, now)
+    };
     let mut streams = list_streams(sources, readers, &visible).await;
     for status in &mut streams {
         consider_possible_consumers(status, &all.lags);
@@ -259,7 +263,10 @@ pub(super) async fn describe(
         roles: &all.roles,
         unavailable: all.unavailable.as_deref(),
     };
-    let sources = sources(services, access, &snapshot, now);
+    let sources = Sources {
+        faults: &faults::list(services, access).faults,
+        ..sources(services, access, &snapshot, now)
+    };
     let mut details = describe_stream(sources, readers, stream, allowed).await;
     consider_possible_consumers(&mut details.stream, &all.lags);
     Ok(details)

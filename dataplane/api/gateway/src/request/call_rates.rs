@@ -28,7 +28,7 @@ fn exceeded(stream: Option<&StreamName>, account: AccountId) -> ApiError {
 }
 
 /// The stream of a request, from any ARN or from its name. The ARN comes first, because the permission was checked for it.
-fn stream_of(request: &Request) -> Option<StreamName> {
+pub(crate) fn stream_of(request: &Request) -> Option<StreamName> {
     let arn = ["ConsumerARN", "ResourceARN", "StreamARN"]
         .into_iter()
         .find_map(|member| request.text(member));

@@ -14,7 +14,7 @@ from harness import kinesis as k
 from harness.server import Server
 
 # Only against a page that never comes: nothing here measures time.
-TIMEOUT_MS = 60_000
+TIMEOUT_MS = 20_000
 
 PIPE = """
 apiVersion: anabranch.dev/v1alpha1

@@ -104,7 +104,7 @@ def test_dead_letters_of_a_pipe_are_read_discarded_and_replayed_with_the_keyboar
     page = new_page()
     card = open_card(page, url, OWNER, "billing")
     expect(card).to_contain_text(f"127.0.0.1:{target.server_port}")
-    counts = ["1 delivered", "0 filtered", "3 dead-lettered", "0 discarded"]
+    counts = ["1 delivered", "0 filtered", "3 dead-lettered", "0 discarded", "3 waiting for a replay"]
     expect(card.get_by_role("list", name="Records").get_by_role("listitem")).to_have_text(counts)
 
     of_reader = open_card(new_page(), url, READER, "billing")
@@ -137,6 +137,7 @@ def test_dead_letters_of_a_pipe_are_read_discarded_and_replayed_with_the_keyboar
     expect(card).to_contain_text("Delivered 2 records.")
     expect(card).to_contain_text("No dead letter is visible.")
     assert sorted(target.received) == [b"9.90", b"second NaN", b"third NaN"]
+    expect(card.get_by_role("list", name="Records").locator(".text-Error, .text-Warning")).to_have_count(0)
     # A count of 0 does not rule out dead letters that the pipe has not counted.
     press(page, button(card, "Close dead letters"))
     expect(button(card, "Show dead letters")).to_be_visible()
@@ -196,6 +197,10 @@ def test_closed_dead_letters_of_a_queue_are_visible_again_and_a_read_only_consol
         page.goto(f"{server.admin}/console/streams/{queue.stream}/queues")
         card = page.get_by_role("region", name=queue.name)
         expect(card).to_contain_text("Looking counts as a receive")
+        card.get_by_role("button", name="Show 1 dead letter").click()
+        expect(card.get_by_role("region", name="Data")).to_have_text("first")
+        # A reload releases them too.
+        page.reload()
         card.get_by_role("button", name="Show 1 dead letter").click()
         expect(card.get_by_role("region", name="Data")).to_have_text("first")
         button(card, "Close dead letters").click()

@@ -93,6 +93,12 @@ def delete(page: Page, noun: str, name: str, loss: str) -> None:
     expect(page.get_by_text(f"Deleted the {noun} {name}.")).to_be_visible()
 
 
+def discard_input(page: Page) -> None:
+    page.keyboard.press("Escape")
+    expect(page.get_by_role("dialog")).to_contain_text("Press Escape again")
+    page.keyboard.press("Escape")
+
+
 def unlock(page: Page, server: Server) -> None:
     enter(page.get_by_role("dialog"), {"Admin key": (server.data_dir / "admin-key").read_text().strip()})
     page.keyboard.press("Enter")
@@ -163,7 +169,7 @@ def test_an_edit_of_a_stream_keeps_other_fields_and_the_changes_of_others(page, 
     kinesis.add_tags_to_stream(StreamName="clicks", Tags={"cost": "17"})
     press(dialog, "Save")
     expect(dialog.get_by_role("alert")).to_contain_text("has changed since you opened this form")
-    page.keyboard.press("Escape")
+    discard_input(page)
     expect(page.get_by_role("button", name="Edit the stream clicks")).to_be_focused()
 
     press(page, "Edit the stream clicks")
@@ -290,7 +296,7 @@ def test_a_pipe_needs_the_admin_key_and_is_edited_in_the_form_and_as_yaml(page, 
     press(dialog, "Save")
     expect(dialog.get_by_role("alert")).to_contain_text("Records that were not processed yet are skipped.")
     expect(dialog.get_by_role("button", name="Save anyway")).to_be_visible()
-    page.keyboard.press("Escape")
+    discard_input(page)
 
     delete(page, "pipe", "large", loss="position")
     expect(page.get_by_role("region", name="large")).to_have_count(0)
@@ -312,23 +318,21 @@ def test_objects_of_the_manifest_directory_say_so_and_offer_no_edit(page, shop):
     expect(dialog.get_by_role("button")).to_have_text(["Close"])
 
 
-def test_a_reader_gets_the_manifest_but_changes_nothing(page, shop):
-    visit(page, shop, "streams/orders/queues", READER)
-    dialog = page.get_by_role("dialog")
-    for button, values, action in (
-        ("Create a queue", {"Name": "mine"}, "Create"),
-        ("Edit the stream orders", {"Retention": "9d"}, "Save"),
+def test_a_reader_is_offered_no_change(page, shop):
+    visit(page, shop, "", READER)
+    expect(page.get_by_role("link", name="orders")).to_be_visible()
+    changes = page.get_by_role("main").get_by_role("button", name=re.compile("Create|Edit|Delete|Purge|Put|Reset|Resume|Split"))
+    expect(changes).to_have_count(0)
+    for screen, content in (
+        ("pipes", "file-pipe"),
+        ("streams/orders/queues", "This stream has no queue"),
+        ("streams/from-file/consumers", "file-pipe"),
+        ("streams/copies/records", "Data contains"),
+        ("streams/orders/shards/shardId-000000000000", "Hottest keys"),
     ):
-        press(page, button)
-        enter(dialog, values)
-        press(dialog, action)
-        expect(dialog.get_by_role("alert")).to_contain_text("not authorized")
-        page.keyboard.press("Escape")
-    audited(shop, "user/reader", "DataStream orders", "denied")
-    press(page, "Delete the stream orders")
-    expect(dialog.get_by_role("alert")).to_contain_text("kinesis:DeleteStream")
-    expect(dialog.get_by_role("button")).to_have_text(["Close"])
-    assert owner(shop).describe_stream_summary(StreamName="orders")["StreamDescriptionSummary"]["RetentionPeriodHours"] == 24
+        page.goto(f"{shop.admin}/console/{screen}", wait_until="networkidle")
+        expect(page.get_by_role("main")).to_contain_text(content)
+        expect(changes).to_have_count(0)
 
 
 @pytest.mark.nightly

@@ -54,6 +54,10 @@ def sign_in(installation: Installation, token: str) -> Console:
 
 
 def user_with(installation: Installation, *rules: dict) -> Console:
+    return sign_in(installation, token_with(installation, *rules))
+
+
+def token_with(installation: Installation, *rules: dict) -> str:
     name = f"user-{secrets.token_hex(4)}"
     here = f"--namespace={installation.namespace}"
     account = f"{installation.namespace}:{name}"
@@ -63,7 +67,7 @@ def user_with(installation: Installation, *rules: dict) -> Console:
     installation.kubectl("create", "rolebinding", name, f"--role={name}", f"--serviceaccount={account}", here)
     question = ("auth", "can-i", "--list", f"--as=system:serviceaccount:{account}", here)
     installation.kubectl.until("the Role is in effect", lambda: "anabranch.dev" in installation.kubectl(*question))
-    return sign_in(installation, installation.kubectl("create", "token", name, here).strip())
+    return installation.kubectl("create", "token", name, here).strip()
 
 
 def may(console: Console, operation: str, **body: object) -> bool:

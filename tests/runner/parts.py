@@ -338,6 +338,14 @@ PARTS = (
         stages={Stage.CLUSTER: Share(700)},
     ),
     Part(
+        "console-cluster",
+        "tools/setup/packages.sh cluster && tests/console/suite.sh --cluster",
+        Lane.WAITING,
+        (*KUBERNETES, "tests/console", "tests/dashboards", "tests/health"),
+        (*BUILT, "kubernetes"),
+        stages={Stage.COMPATIBILITY: Share(100)},
+    ),
+    Part(
         "health",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 health",
         Lane.WAITING,

@@ -28,7 +28,8 @@ export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, is
   const dialog = useRef<HTMLDialogElement>(null);
   const [input, setInput] = useState<'none' | 'typed' | 'warned'>('none');
   const { mutate, error, isPending: isBusy } = useMutation({
-    mutationFn: async () => (await onConfirm?.()) === STAY_OPEN || dialog.current?.close(),
+    // The hook takes new options a frame late, so the change is an argument. Otherwise it could miss the last input.
+    mutationFn: async (change: () => Promise<unknown>) => (await change()) === STAY_OPEN || dialog.current?.close(),
   });
   // `isBusy` follows a moment later, in which a second press would make the change twice.
   const isSent = useRef(false);
@@ -42,7 +43,7 @@ export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, is
     event.preventDefault();
     if (!onConfirm || isSent.current) return;
     isSent.current = true;
-    mutate(undefined, { onSettled: () => (isSent.current = false) });
+    mutate(onConfirm, { onSettled: () => (isSent.current = false) });
   };
   const warnOfEscape = (event: KeyboardEvent) => {
     if (event.key !== 'Escape' || input !== 'typed') return;

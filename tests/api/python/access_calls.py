@@ -24,11 +24,13 @@ DATAPLANE = Path(__file__).parents[3] / "dataplane"
 DENIED = "AccessDeniedException"
 #: These answer every caller, with only what it may see.
 FOR_EVERY_CALLER = {"anabranch:ListPipes", "anabranch:ListPodStatus", "anabranch:ListStreamStatus", "sts:GetCallerIdentity"}
+FOR_EVERY_CALLER |= {"anabranch:ListFaults"}
 #: These need permissions for each of their objects, and `test_manifest_operations.py` calls them with objects.
 FOR_EVERY_CALLER |= {"anabranch:ApplyManifests", "anabranch:DeleteManifests", "anabranch:GetManifests"}
 #: The operations that need another action than their own.
 ACTIONS = {
     "anabranch:CheckRecord": "kinesis:GetRecords",
+    "anabranch:ClearFaults": "anabranch:AddFault",
     "anabranch:DescribeFormat": "kinesis:GetRecords",
     "anabranch:DescribePositions": "kinesis:ListStreamConsumers",
     "anabranch:DescribePurge": "kinesis:DescribeStreamSummary",
@@ -70,6 +72,7 @@ OPTIONS = {
     "kinesis:SubscribeToShard": {"DryRun": True},
     "kinesis:ReceiveQueueRecords": RECEIVE,
     "kinesis:ReceiveDeadLetterQueueRecords": RECEIVE,
+    "anabranch:AddFault": {"Fault": "Error"},
     "anabranch:ApplyManifests": {"Manifests": []},
     "anabranch:CheckRecord": {"SequenceNumber": "0", "Checksum": 0},
     "anabranch:DeleteManifests": {"Objects": []},

@@ -57,6 +57,7 @@ async function startServer({ flags = [], startTimeout = 30_000, accessKeyId = AC
       ANABRANCH_DATA_DIR: path.join(directory, "data"),
       ANABRANCH_ALLOW_ANONYMOUS: hasCredentials ? "false" : "true",
       ANABRANCH_NO_LIMITS: "true",
+      ANABRANCH_ALLOW_FAULTS: "true",
       ANABRANCH_REGION: REGION,
       ANABRANCH_LOG: "info",
       ANABRANCH_LOG_FORMAT: "json",

@@ -12,7 +12,9 @@ import shutil
 import subprocess
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 __all__ = ["PROGRAM", "Server"]
 
@@ -22,13 +24,17 @@ REGION = "us-east-1"
 ACCESS_KEY = "anabranch"
 #: The AWS services that the server answers, as the variables `AWS_ENDPOINT_URL_…` name them.
 SERVICES = ("KINESIS", "DYNAMODB", "CLOUDWATCH", "STS")
+#: Longer than `anabranch pipe wait` waits by default.
+COMMAND_TIMEOUT_SECONDS = 360
 
 
 class Server:
     """A server on a free port, with its data in a temporary directory.
 
-    `flags` are those of `anabranch standalone`. The defaults are `--no-limits` and, without `--credentials`,
-    `--allow-anonymous`. With `--credentials`, `access_key_id` and `secret_access_key` name the key for clients.
+    `flags` are those of `anabranch standalone`. The defaults are `--no-limits`, `--allow-faults` and, without
+    `--credentials`, `--allow-anonymous`.
+
+    With `--credentials`, `access_key_id` and `secret_access_key` name the key for clients.
     """
 
     def __init__(
@@ -41,6 +47,7 @@ class Server:
         self.start_timeout = start_timeout
         #: URL of the Kinesis API. Set when the server has started.
         self.endpoint_url = ""
+        self._has_faults = False
         self._directory: Path | None = None
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -76,6 +83,7 @@ class Server:
             "ANABRANCH_DATA_DIR": str(self._directory / "data"),
             "ANABRANCH_ALLOW_ANONYMOUS": "false" if has_credentials else "true",
             "ANABRANCH_NO_LIMITS": "true",
+            "ANABRANCH_ALLOW_FAULTS": "true",
             "ANABRANCH_REGION": REGION,
             "ANABRANCH_LOG": "info",
             "ANABRANCH_LOG_FORMAT": "json",
@@ -105,6 +113,65 @@ class Server:
         if self._directory is not None:
             shutil.rmtree(self._directory, ignore_errors=True)
             self._directory = None
+
+    def run(self, *arguments: str, input: str = "") -> str:
+        """Run a command of `anabranch` against this server, and return its output. Raises unless it exits with 0."""
+        if self._directory is None:
+            raise RuntimeError("the server is not running")
+        # The settings of the developer's shell name another server.
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("ANABRANCH_", "AWS_"))}
+        own = {"ANABRANCH_ENDPOINT": self.endpoint_url, "ANABRANCH_DATA_DIR": str(self._directory / "data")}
+        self._has_faults |= arguments[:2] == ("faults", "add")
+        done = subprocess.run(
+            [PROGRAM, *arguments],
+            input=input,
+            env={**inherited, **self.environment, **own},
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=COMMAND_TIMEOUT_SECONDS,
+        )
+        if done.returncode != 0:
+            raise RuntimeError(f"`anabranch {' '.join(arguments)}` exited with {done.returncode}:\n{done.stderr}")
+        return done.stdout
+
+    def apply(self, manifests: str | os.PathLike[str]) -> None:
+        """Create or change streams, queues and pipes. `manifests` is a file or a directory, or YAML of several lines."""
+        if isinstance(manifests, str) and "\n" in manifests:
+            self.run("apply", "-f", "-", input=manifests)
+        else:
+            self.run("apply", "-f", os.fspath(manifests))
+
+    def add_fault(
+        self,
+        stream: str,
+        fault: str,
+        *,
+        operations: str | Sequence[str] = (),
+        count: int | None = None,
+        share: float | None = None,
+        seed: int | None = None,
+        delay: float | None = None,
+    ) -> None:
+        """Make calls on `stream` fail, as `anabranch faults add` does. `delay` is in seconds."""
+        flags = {
+            "operation": (operations if isinstance(operations, str) else ",".join(operations)) or None,
+            "count": count,
+            "share": share,
+            "seed": seed,
+            "delay": None if delay is None else f"{round(delay * 1000)}ms",
+        }
+        self.run("faults", "add", *(f"--{name}={value}" for name, value in flags.items() if value is not None), "--", stream, fault)
+
+    def faults(self) -> list[dict[str, Any]]:
+        """The rules, the oldest first. The member `Injected` counts the faults of each."""
+        rules: list[dict[str, Any]] = json.loads(self.run("faults", "list", "--output=json"))
+        return rules
+
+    def clear_faults(self) -> None:
+        """Remove all rules."""
+        self.run("faults", "clear")
+        self._has_faults = False
 
     def __enter__(self) -> Server:
         return self.start()

@@ -17,6 +17,15 @@ def anabranch() -> Iterator[Server]:
         yield server
 
 
+@pytest.fixture(autouse=True)
+def _anabranch_faults(request: pytest.FixtureRequest) -> Iterator[None]:
+    """The rules that a test has added end with it. This starts no server."""
+    server = request.getfixturevalue("anabranch") if "anabranch" in request.fixturenames else None
+    yield
+    if isinstance(server, Server) and server._has_faults:
+        server.clear_faults()
+
+
 @pytest.fixture
 def anabranch_environment(anabranch: Server, monkeypatch: pytest.MonkeyPatch) -> Server:
     """The same server. During the test, every AWS SDK uses it for Kinesis, DynamoDB, CloudWatch and STS.

@@ -11,6 +11,7 @@ from pipes.test_postgresql_rows import to
 
 import pytest
 
+from harness.console import Console
 from harness.server import Server
 from harness.waiting import eventually
 
@@ -37,6 +38,20 @@ def test_three_commands_name_an_open_batch_window() -> None:
         waited = run(server, "pipe", "wait", "orders", "--wait", "1s")
         for text in (output(server, "pipe", "list"), output(server, "status", "orders"), waited.stderr):
             assert "its batch window ends in" in text
+
+
+def test_a_single_server_measures_the_lag_for_a_waiting_client_unless_an_order_is_pending() -> None:
+    with Server() as server:
+        kinesis = create(server, "orders", "copy")
+        apply(server, manifests({"orders": {"batch": {"window": "200s"}, "to": {"stream": {"name": "copy"}}}}))
+        console = Console(server)
+        eventually(lambda: console.call("ListPipes", WantsCurrent=True).get("IsCurrent"), what="the followed manifest")
+        output(server, "pipe", "wait", "orders")
+        for count in (1, 2, 3):
+            put(kinesis, "orders", "one")
+            assert console.call("ListPipes", WantsCurrent=True)["Pipes"][0]["Lag"]["Records"] == count
+        output(server, "pipe", "pause", "orders")
+        assert "IsCurrent" not in console.call("ListPipes", WantsCurrent=True)
 
 
 def test_try_blames_only_the_records_that_the_pipe_has_not_passed(postgres) -> None:

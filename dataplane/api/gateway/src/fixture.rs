@@ -55,6 +55,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         states,
         shards,
         lags: anabranch_consumers::LagCache::default(),
+        pipe_orders: crate::PipeOrders::default(),
         positions: anabranch_consumers::PositionCache::default(),
         invocation_ids: crate::InvocationIds::default(),
         size_limits: crate::SizeLimits::default(),

@@ -24,6 +24,7 @@ use crate::fanout::Subscriptions;
 use crate::faults::Faults;
 use crate::long_calls::LongCalls;
 use crate::metrics::Metrics;
+use crate::pipe_orders::PipeOrders;
 use crate::request::call_limits::CallRates;
 use crate::request::errors::tables_unavailable;
 use crate::response_budget::ResponseBudget;
@@ -66,6 +67,7 @@ pub struct Services {
     pub queues: Arc<Queues>,
     /// The lag of all consumers, for the console.
     pub lags: LagCache,
+    pub pipe_orders: PipeOrders,
     /// The positions of all consumers, for the mirrors of other sites.
     pub positions: PositionCache,
     /// Whether clients can use the DynamoDB API.

@@ -500,6 +500,9 @@ pub struct DeadLetterSummary {
 #[serde(rename_all = "PascalCase")]
 pub struct PipeList {
     pub pipes: Vec<Pipe>,
+    /// Whether the lags were measured for this call, and the pipes have followed all earlier orders.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_current: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -5,17 +5,19 @@ use std::time::Duration;
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, parse_duration, print_line, print_message,
 };
-use anabranch_client::{Kinesis, rfc3339};
+use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_pipe_api::pipe_state::PipePhase;
-use anabranch_status::shapes::{Lag, Level, Pipe};
+use anabranch_status::shapes::{Lag, Level, Pipe, PipeList};
 use anabranch_wire::Timestamp;
 use anyhow::anyhow;
 use clap::Args;
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use crate::admin::status_of_pipes;
 use crate::table::{counted, state_with_lag};
 
+/// The pause between two current lags grows from this with the time waited, because each costs the server a measurement.
+const CURRENT_INTERVAL_MIN: Duration = Duration::from_millis(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A server caches the lag in its own streams for this long. After such a pause, a lag is newer than the request before it.
 const LAG_INTERVAL: Duration = Duration::from_secs(2);
@@ -105,10 +107,13 @@ async fn wait_for(
     // How long after the start the next lag in records is measured at the earliest. The first one may be from before the start.
     let mut measured_after = None;
     let mut has_warned = false;
+    let mut wants_current = expected == Expected::AnyPipe;
     loop {
         // The lag is compared with a duration, so the clock of this machine does not matter.
         let waited = started.elapsed();
-        let mut pipes = status_of_pipes(kinesis).await?.into_iter();
+        let input = json!({ "WantsCurrent": wants_current });
+        let listed: PipeList = kinesis.call(Operation::LIST_PIPES, &input).await?;
+        let mut pipes = listed.pipes.into_iter();
         // A gateway may know a new pipe, and that it is a mirror, only from the report of a worker.
         let pipe = pipes.find(|pipe| pipe.pipe_name == name);
         let explains_wait = pipe.as_ref().is_none_or(|pipe| {
@@ -129,11 +134,13 @@ async fn wait_for(
                 && (pipe.blocked.is_some() || pipe.waiting_at.is_some())
         });
         let measured = lag.filter(|_| !holds_purged);
-        let is_past_start = measured
-            .zip(measured_after)
-            .is_some_and(|(lag, after)| is_past_start(lag, after));
-        // A pipe that has not started with its spec may still move, or never run.
         let phase = pipe.as_ref().and_then(|pipe| pipe.phase);
+        let is_current = listed.is_current && phase == Some(PipePhase::Running);
+        let is_past_start = measured
+            .zip(is_current.then_some(waited).or(measured_after))
+            .is_some_and(|(lag, after)| is_past_start(lag, after));
+        wants_current &= pipe.as_ref().is_none_or(|pipe| pipe.mirror.is_none());
+        // A pipe that has not started with its spec may still move, or never run.
         let has_started = !matches!(phase, Some(PipePhase::Starting | PipePhase::NotRunning));
         let state = match pipe {
             Some(_) if expected == Expected::Mirror && lag.is_some() => {
@@ -162,8 +169,15 @@ async fn wait_for(
             print_message(&format!("{name}: {state}"));
             has_warned = true;
         }
-        measured_after = measured.and(Some(waited));
-        sleep(lag.map_or(POLL_INTERVAL, |_| LAG_INTERVAL)).await;
+        let pause = match lag {
+            _ if listed.is_current && wants_current && (is_current || !has_started) => {
+                (waited / 4).clamp(CURRENT_INTERVAL_MIN, LAG_INTERVAL)
+            }
+            Some(_) => LAG_INTERVAL,
+            None => POLL_INTERVAL,
+        };
+        measured_after = measured.filter(|_| pause == LAG_INTERVAL).and(Some(waited));
+        sleep(pause).await;
     }
 }
 

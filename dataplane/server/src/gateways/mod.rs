@@ -120,6 +120,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         offers_tables: parts.offers_tables,
         calls: parts.calls,
         lags: LagCache::default(),
+        pipe_orders: anabranch_gateway::PipeOrders::default(),
         positions: PositionCache::default(),
         failed_puts: FailedPuts::default(),
         invocation_ids: InvocationIds::default(),

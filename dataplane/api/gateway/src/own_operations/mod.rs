@@ -223,7 +223,7 @@ operations! {
     }
     ListPipes: Reads {
         needs: Declaration::for_every_caller(call.name, Audit::Never),
-        run: output(&pipes::list(services, access).await?),
+        run: output(&pipes::list_as_asked(services, access, body).await?),
     }
     ListPipeState: Reads {
         needs: Declaration::new(call.name, Audit::Never, call.name, access.all_streams()),
@@ -331,6 +331,15 @@ pub(crate) async fn execute(
         (OwnOperation::ApplyManifests | OwnOperation::SearchRecords, _) => true,
         _ => body.len() > SMALL_REQUEST_BYTES_MAX,
     };
+    if matches!(
+        operation,
+        OwnOperation::DeleteManifests
+            | OwnOperation::FailOver
+            | OwnOperation::PurgeStream
+            | OwnOperation::UpdatePipe
+    ) {
+        services.pipe_orders.note();
+    }
     let call = {
         let services = Arc::clone(services);
         let caller = caller.clone();

@@ -53,6 +53,9 @@ impl CatalogOperation {
             _ => own_limits::check(body)?,
         }
         let access = Access::new(services, caller);
+        if self != Self::Get {
+            services.pipe_orders.note();
+        }
         let admit = |audit| access.admit(&Declaration::for_admin_key(self.label(), audit));
         match self {
             Self::Apply => {

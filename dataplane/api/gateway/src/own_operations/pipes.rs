@@ -1,7 +1,7 @@
 //! What pipes do, and how users control them: `ListPipes` and `UpdatePipe`. Their workers keep leases and positions with
 //! `ListPipeState` and `WritePipeState`.
 
-use anabranch_consumers::{ConsumerLag, Retention, Roles};
+use anabranch_consumers::{ConsumerLag, Retention, Roles, measure};
 use anabranch_crds::desired_pipe::is_in_future;
 use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_domain::names::TABLES_STREAM;
@@ -13,13 +13,14 @@ use anabranch_pipe_api::pipe_state::{
 use anabranch_status::shapes::{Level, Pipe, PipeList};
 use anabranch_wire::{Action, ApiError};
 use bytes::Bytes;
+use serde::Deserialize;
 
 use super::pipe_catalog::api_error;
-use super::{OwnOperation, PipeWrite};
+use super::{OwnOperation, PipeWrite, parse};
 use crate::access::{Access, denied};
 use crate::pipe_content;
 use crate::replicated_state::send_to_state;
-use crate::request::errors::invalid_argument;
+use crate::request::errors::{invalid_argument, tables_unavailable};
 use crate::services::Services;
 
 /// Executes `WritePipeState`.
@@ -65,11 +66,52 @@ fn withhold_errors(access: &Access<'_>, entries: &mut PipeEntries) {
     pipe_content::withhold_from_reports(entries, may_read);
 }
 
-/// The pipes of all streams whose consumers the caller may list.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListPipesInput {
+    wants_current: bool,
+}
+
+/// Executes `ListPipes`. Only a single server knows all orders to its pipes, so a cluster always answers with the cached lags.
+pub(super) async fn list_as_asked(
+    services: &Services,
+    access: &Access<'_>,
+    body: &[u8],
+) -> Result<PipeList, ApiError> {
+    let wants_current = parse::<ListPipesInput>(body).is_ok_and(|it| it.wants_current);
+    if !wants_current || services.pipes.is_none() || services.pipe_orders.may_be_pending() {
+        return list(services, access).await;
+    }
+    let lags = measure(
+        &services.snapshot(),
+        &*services.shards,
+        &*services.states,
+        &*services.clock,
+    )
+    .await;
+    let lags = lags.map_err(|error| tables_unavailable(&error))?;
+    Ok(PipeList {
+        pipes: visible(services, access, &lags).await?,
+        is_current: true,
+    })
+}
+
 pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<PipeList, ApiError> {
-    let mut pipes = all(services, access, &services.lags().await?).await?;
+    Ok(PipeList {
+        pipes: visible(services, access, &services.lags().await?).await?,
+        is_current: false,
+    })
+}
+
+/// The pipes of all streams whose consumers the caller may list.
+async fn visible(
+    services: &Services,
+    access: &Access<'_>,
+    lags: &[ConsumerLag],
+) -> Result<Vec<Pipe>, ApiError> {
+    let mut pipes = all(services, access, lags).await?;
     pipes.retain(|pipe| access.may_on_stream(Action::ListStreamConsumers, &pipe.stream_name));
-    Ok(PipeList { pipes })
+    Ok(pipes)
 }
 
 /// Pauses, moves or unblocks a pipe. Needs the permission `anabranch:UpdatePipe` for its stream.

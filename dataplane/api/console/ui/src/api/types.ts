@@ -311,6 +311,7 @@ export type PipeCounts = {
 
 export type PipeList = {
   Pipes: Pipe[];
+  IsCurrent?: boolean;
 };
 
 export type PipePhase = 'Running' | 'Paused' | 'Starting' | 'TargetUnavailable' | 'NotRunning' | 'Blocked';

@@ -81,6 +81,9 @@ pub(super) async fn apply(
         }
         plan.commit().await?;
     }
+    if !input.dry_run && objects.iter().any(|it| it.outcome == ApplyOutcome::Changed) {
+        services.pipe_orders.note();
+    }
     let names = documents.names;
     objects.sort_by_cached_key(|object| {
         let is_named = |name: &ObjectName| name.kind == object.kind && name.name == object.name;

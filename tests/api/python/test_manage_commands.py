@@ -136,6 +136,12 @@ def test_a_missing_stream_of_a_pipe_gets_a_warning(server):
     assert warning.startswith("warning: Pipe lost: there is no stream faild.")
 
 
+def test_a_mirror_gets_no_advice_to_create_the_stream_that_it_creates(server):
+    source = {"arn": "arn:aws:kinesis:us-east-1:111122223333:stream/orders", "endpoint": "http://127.0.0.1:1"}
+    mirror = manifest("Pipe", "copy", source=source, to={"stream": {"name": "not-yet"}})
+    assert "streams create" not in run(server, "apply", "--dry-run", "-f", "-", text=mirror, admin=True).stderr
+
+
 def test_a_consumer_is_deleted_from_the_stream_that_its_object_names(server):
     unrelated = manifest("DataStream", "sales") + manifest("StreamConsumer", "app", stream="sales")
     renamed = manifest("DataStream", "sales", streamName="Sales_EU") + manifest("StreamConsumer", "app", stream="sales")

@@ -28,6 +28,9 @@ use crate::gateways::{self, Backend, ServiceParts};
 use crate::restore::drill;
 use crate::shards::{ClockKeeper, ShardParts, Shards, connect_bucket, shard_limits};
 
+/// The ID of the access key of the pipes in this process.
+pub(super) const OWN_KEY_ID: &str = "ANABRANCHPIPES";
+
 const UNSAVED_KEYS: &str = "no restore could read them, because only the data directory has their key. Start the server with \
     --recovery-key, or name a copy of its encryption-keys.yaml with --encryption-keys";
 
@@ -198,8 +201,7 @@ pub(super) async fn assemble_on(
             Arc::clone(&pipes) as _,
             options.limits.channel_freshness_min,
         )),
-        faults: (options.testing.allow_faults)
-            .then(|| anabranch_gateway::Faults::new(super::serve::OWN_KEY_ID)),
+        faults: (options.testing.allow_faults).then(|| anabranch_gateway::Faults::new(OWN_KEY_ID)),
         token_key: Arc::new(token_key(&*store, &*entropy).await?.into()),
         keys,
         clock,

@@ -424,13 +424,10 @@ fn gateway(
     }
 }
 
-/// The ID of the access key of the pipes in this process.
-pub(super) const OWN_KEY_ID: &str = "ANABRANCHPIPES";
-
 /// An access key that only this process knows.
 fn own_key(entropy: &dyn Entropy) -> Credentials {
     Credentials {
-        access_key_id: OWN_KEY_ID.to_owned(),
+        access_key_id: super::assemble::OWN_KEY_ID.to_owned(),
         secret_access_key: format!("{:032x}", entropy.random_u128()),
         session_token: None,
     }

@@ -17,8 +17,8 @@ use super::{
     settle_queue_records, subscribe_to_shard,
 };
 use crate::access::{self, Access, Admitted, Authorized};
-use crate::faults::Injection;
 use crate::operations::OperationOutput;
+use crate::operations::injection::Injection;
 use crate::request::addressing::StreamAddress;
 use crate::request::call_rates;
 use crate::request::errors::not_implemented;
@@ -82,8 +82,8 @@ pub async fn dispatch(
     };
     let result = match admit(services, caller, &request) {
         Ok(admitted) => {
-            let faults = services.faults.as_ref().filter(|_| client.meets_faults);
-            let result = match faults.and_then(|it| it.for_call(services, &request)) {
+            let injection = (client.meets_faults).then(|| Injection::of(services, &request));
+            let result = match injection.flatten() {
                 Some(injection) => {
                     Box::pin(execute_with_faults(
                         services, caller, codec, request, client, injection,

@@ -12,7 +12,7 @@ use anabranch_wire::shapes::{
 use anabranch_wire::{Action, ApiError, ErrorKind, Text};
 use bytes::BytesMut;
 
-use crate::faults::Injection;
+use crate::operations::injection::Injection;
 use crate::request::put::RecordPlace;
 use crate::request::records::NumberTexts;
 use crate::request::{addressing, put};

@@ -24,7 +24,9 @@ pub(super) fn add(services: &Services, rule: FaultRule) -> Result<FaultStatus, A
     })?;
     let snapshot = services.snapshot();
     let stream = find_stream(&snapshot, &rule.stream_name)?;
-    faults.add(&snapshot, stream, rule)
+    faults
+        .add(&snapshot, stream, rule)
+        .map_err(invalid_argument)
 }
 
 /// The rules of the streams that the caller may describe.

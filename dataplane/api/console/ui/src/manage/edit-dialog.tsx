@@ -140,11 +140,13 @@ async function checkStreams(pipe: JsonObject, stored: JsonObject | undefined): P
   const names = ['spec.stream', 'spec.onFailure.stream'].flatMap((path) =>
     textAt(pipe, path) === textAt(stored ?? null, path) ? [] : textAt(pipe, path) || [],
   );
-  const check = (name: string) =>
-    call('DescribeStreamStatus', { StreamName: name }).catch((failure: unknown) => {
-      if (isMissing(failure)) throw new Error(`There is no stream ${name}. Correct the name, or create the stream first.`);
-    });
-  await Promise.all(names.map(check));
+  await Promise.all(names.map(checkStream));
+}
+
+async function checkStream(name: string): Promise<void> {
+  await call('DescribeStreamStatus', { StreamName: name }).catch((failure: unknown) => {
+    if (isMissing(failure)) throw new Error(`There is no stream ${name}. Correct the name, or create the stream first.`);
+  });
 }
 
 function reportOf(kind: Kind, { Name: name, Outcome: outcome, RuntimeApiPort: port }: AppliedObject): string {

@@ -1,7 +1,5 @@
 //! `DeleteManifests`: deletes objects, and says in a dry run what goes with them.
 
-use std::time::Duration;
-
 use anabranch_catalog::manifests::StreamSettings;
 use anabranch_catalog::manifests::api::{
     DeleteManifestsInput, DeleteManifestsOutput, DeleteOutcome, DeletedObject, Kind, ObjectName,
@@ -21,15 +19,12 @@ use super::formats::{self, StreamFormat};
 use super::found::{Found, Part, missing_target};
 use super::pipes::{Pipes, is_of_pipes};
 use super::plan::{Plan, Subject, interrupted};
-use super::{about, check_no_owner};
+use super::{MEASURE_TIMEOUT, about, check_no_owner};
 use crate::access::Access;
 use crate::own_operations::pipe_catalog::api_error;
 use crate::own_operations::pipes::list as list_pipes;
 use crate::request::errors::{in_use, validation};
 use crate::services::Services;
-
-/// How long a dry run waits for the backlog of a queue, and for the lists of pipes and applications.
-pub(super) const MEASURE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn delete(
     services: &Services,

@@ -18,6 +18,8 @@ mod permissions;
 mod pipes;
 mod plan;
 
+use std::time::Duration;
+
 use anabranch_catalog::manifests::api::{
     ApplyManifestsInput, DeleteManifestsInput, GetManifestsInput, ObjectName,
 };
@@ -32,6 +34,8 @@ use crate::services::Services;
 
 /// The objects of a request, and of a page.
 const OBJECTS_MAX: usize = 500;
+/// How long a dry run waits for the backlog of a queue, and for the lists of pipes and applications.
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) enum ManifestRequest {
     Apply(ApplyManifestsInput),

@@ -10,8 +10,7 @@ use anabranch_wire::ApiError;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::delete::MEASURE_TIMEOUT;
-use super::{about, check_no_owner};
+use super::{MEASURE_TIMEOUT, about, check_no_owner};
 use crate::access::Access;
 use crate::own_operations::pipe_catalog::api_error;
 use crate::own_operations::pipes::list as list_pipes;

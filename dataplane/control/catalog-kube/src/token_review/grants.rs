@@ -125,7 +125,8 @@ impl Grant {
     }
 
     pub(super) fn for_objects(&self, objects: Vec<String>, names: &Names) -> Vec<Rule> {
-        if self.kind == Kind::Pipe {
+        // A rule without any pipe would allow nothing, but make the console offer its actions.
+        if self.kind == Kind::Pipe && !objects.is_empty() {
             return Rule::for_pipes(self.actions, objects).into_iter().collect();
         }
         let patterns: Vec<_> = objects

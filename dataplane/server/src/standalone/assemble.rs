@@ -57,10 +57,12 @@ pub(super) struct Machine {
 
 /// Returns the keys of the Secrets and `ConfigMap`s that the formats of streams name.
 fn objects_of_streams(
-    catalog: Arc<LocalCatalog>,
-    status: Arc<LocalStatus>,
-) -> impl Fn() -> BTreeSet<String> {
-    move || {
+    catalog: &Arc<LocalCatalog>,
+    status: &Arc<LocalStatus>,
+) -> Arc<dyn Fn() -> BTreeSet<String> + Send + Sync> {
+    let catalog = Arc::clone(catalog);
+    let status = Arc::clone(status);
+    Arc::new(move || {
         let snapshot = catalog.snapshot();
         let streams = snapshot
             .streams
@@ -68,7 +70,7 @@ fn objects_of_streams(
             .filter(|it| it.status != StreamStatus::Deleting);
         let formats = streams.filter_map(|stream| status.format(stream));
         formats.flat_map(|format| format.object_keys()).collect()
-    }
+    })
 }
 
 /// Opens the data directory and builds all components.
@@ -179,14 +181,13 @@ pub(super) async fn assemble_on(
 
     let catalog = Arc::new(catalog);
     let status = Arc::new(LocalStatus::default());
-    let of_streams = objects_of_streams(Arc::clone(&catalog), Arc::clone(&status));
     let pipes = LocalPipeCatalog::open(
         Arc::clone(&store),
         Arc::clone(&entropy),
         storage.runtime_api.port(),
         ConfiguredPipe::check,
     )
-    .map(|pipes| Arc::new(pipes.keeping(Arc::new(of_streams))))
+    .map(|pipes| Arc::new(pipes.keeping(objects_of_streams(&catalog, &status))))
     .context("read the pipes")?;
     let service_parts = ServiceParts {
         backend: Backend {

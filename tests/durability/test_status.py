@@ -93,7 +93,7 @@ def test_after_a_repair_a_shard_accepts_puts_or_the_status_says_why_not(server, 
     (server.data_dir / "log/0000000000000000.segment").unlink()
     assert subprocess.run([binary(), "check", server.data_dir, "--repair"], capture_output=True, timeout=60).returncode == 3
     if rebuilds_index:
-        (server.data_dir / "rocks/INDEX_DAMAGED").touch()
+        (server.data_dir / "rocks/INDEX_DAMAGED").write_text("")
 
     kinesis = k.client(server.start())
     k.eventually(lambda: problems(server, busy), what="the damage, before any read")

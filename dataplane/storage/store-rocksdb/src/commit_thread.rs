@@ -22,7 +22,7 @@ use crate::queue::{Answer, CommitQueue, Pending, Request};
 use crate::regroup::{Occasion, Regrouper};
 use crate::reserve::DiskReserve;
 use crate::segments::contents::{LogSize, Remains};
-use crate::segments::files::{OpenSegments, SegmentFiles};
+use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{Frame, FrameBuilder};
 use crate::segments::sparse::Copied;
 use crate::segments::writer::LogWriter;
@@ -497,7 +497,7 @@ impl Committer {
     /// Updates the index. The log has the frame, so it cannot be refused any more.
     fn apply(&mut self, frame: &Frame) -> Result<(), StoreError> {
         let mut shortage = self.shortage();
-        while let Err(error) = self.index.apply(frame, &OpenSegments::default()) {
+        while let Err(error) = self.index.apply(frame) {
             if self.recover_index(error, &mut shortage)? {
                 // The replay has applied the frame.
                 break;

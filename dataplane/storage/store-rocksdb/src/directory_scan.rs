@@ -7,23 +7,25 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anabranch_store::keys::LogKey;
-use anabranch_store::{Family, StoreError};
+use anabranch_store::{Family, KeyRange, Order, StoreError};
 use bytes::Bytes;
 
 use crate::data_dir::DataDir;
 use crate::fault::{damaged_value, io_error};
 use crate::filled::{Filled, Source};
-use crate::index::{Index, Replay, decode_pointer, pointer_of, position};
+use crate::index::{Index, Replay, position};
+use crate::index_rebuild;
 use crate::manifest::{self, Manifest};
 use crate::open::{Database, TableCheck};
 use crate::options::RocksOptions;
+use crate::pointers::{self, Pointer};
+use crate::segments::contents::key;
 use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
 use crate::segments::reader::read_value;
 use crate::sync_receipt::{SyncReceipt, Synced};
 use crate::values::{SmallValues, VisitEntry};
 use crate::view::{ShortenedFile, View};
-use crate::{index_rebuild, read};
 
 /// Something that is wrong with the files of a data directory, and that a repair corrects.
 #[derive(Clone, Debug)]
@@ -193,7 +195,7 @@ impl DirectoryScan {
         for remains in contents.find_remains(&short.keys().copied().collect()) {
             let number = remains.segment;
             for last in remains.run_ends() {
-                if let Some(entry) = pointer_of(database, &last)?
+                if let Some(Pointer { value: entry, .. }) = pointers::find(database, &last)?
                     && entry.position.segment == number
                     && u64::from(entry.position.offset) + u64::from(entry.len) > short[&number]
                 {
@@ -345,13 +347,15 @@ impl DirectoryScan {
         match (&self.database, &self.index_damage) {
             (None, _) => {}
             (Some(database), None) => {
-                let mut taken = Ok(());
-                database.scan_all(Family::Log, &mut |key, stored| {
-                    if taken.is_ok() && !changes.replaces(key) {
-                        taken = take(key, &|| read::value(&segments, Family::Log, key, stored));
+                for entry in pointers::entries(database, &KeyRange::prefix([]), Order::Forward) {
+                    let ((shard, index), pointer) = entry?;
+                    let key = key(shard, index);
+                    if !changes.replaces(&key) {
+                        take(&key, &|| {
+                            read_value(&segments, Family::Log, &key, pointer.value)
+                        })?;
                     }
-                })?;
-                taken?;
+                }
             }
             (Some(_), Some(_)) => {
                 let contents = self.replay.final_contents();
@@ -389,9 +393,7 @@ impl DirectoryScan {
                                 _ => Ok(()),
                             })
                     }
-                    Source::Kept { key, stored, .. } => {
-                        decode_pointer(stored).map_or(Ok(()), |(value, _)| add(key, value))
-                    }
+                    Source::Kept { key, pointer } => add(key, pointer.value),
                 };
                 let end = self.replay.flushed;
                 self.filled

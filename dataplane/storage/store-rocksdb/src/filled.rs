@@ -2,7 +2,7 @@
 //! index takes the entries from here.
 //!
 //! ```text
-//! DIR/filled/NUMBER   (key (24) ‖ length (1) ‖ value in the index), for each entry ‖ CRC-32C (4)
+//! DIR/filled/NUMBER   (key (24) ‖ length (1) ‖ run with this one pointer), for each entry ‖ CRC-32C (4)
 //! ```
 
 use std::collections::VecDeque;
@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anabranch_store::keys::LogKey;
-use anabranch_store::{Family, StoreError};
+use anabranch_store::{Family, KeyRange, Order, StoreError};
 
 use crate::data_dir::sync_directory;
 use crate::fault::io_error;
-use crate::index::decode_pointer;
 use crate::open::Database;
+use crate::pointers::{self, Pointer, PointerRun};
 use crate::segments::files::OpenSegments;
 use crate::segments::frame::{Frame, LogPosition};
 use crate::segments::reader::visit_frames;
@@ -28,12 +28,7 @@ const DOING: &str = "keep the index of a filled segment";
 /// What the index is built from.
 pub(crate) enum Source<'a> {
     Frame(&'a Frame),
-    /// A key and its value in the index.
-    Kept {
-        segment: u64,
-        key: &'a [u8],
-        stored: &'a [u8],
-    },
+    Kept { key: &'a [u8], pointer: Pointer },
 }
 
 /// The filled segments of a data directory.
@@ -52,14 +47,15 @@ impl Filled {
     /// Keeps what `database` knows about `segment`. Call it before the segment is filled.
     pub(crate) fn keep(&self, database: &Database, segment: u64) -> Result<(), StoreError> {
         let mut bytes = Vec::new();
-        database.scan_all(Family::Log, &mut |key, stored| {
-            if decode_pointer(stored)
-                .is_some_and(|(pointer, _)| pointer.position.segment == segment)
-                && let Ok(len) = u8::try_from(stored.len())
-            {
-                bytes.extend([key, &[len], stored].concat());
+        for entry in pointers::entries(database, &KeyRange::prefix([]), Order::Forward) {
+            let (place, pointer) = entry?;
+            if pointer.value.position.segment == segment {
+                let run = PointerRun::new(place, pointer);
+                let stored = run.encode();
+                let len = u8::try_from(stored.len()).expect("one pointer is short");
+                bytes.extend([&run.key()[..], &[len], &stored].concat());
             }
-        })?;
+        }
         bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
         let folder = self.0.join(FOLDER);
         let path = self.path(segment);
@@ -129,11 +125,9 @@ impl Filled {
             let (stored, after) = after
                 .split_at_checked(usize::from(*len))
                 .ok_or_else(damaged)?;
-            visit(Source::Kept {
-                segment,
-                key,
-                stored,
-            })?;
+            let run = PointerRun::decode(key, stored).ok_or_else(damaged)?;
+            let (_, pointer) = run.entry(run.places().start.1);
+            visit(Source::Kept { key, pointer })?;
             rest = after;
         }
         Ok(())

@@ -2,8 +2,8 @@
 
 use anabranch_fuzz::{fuzz, golden};
 
-use crate::index::decode_pointer;
-use crate::segments::contents::ShardRanges;
+use crate::pointers::PointerRun;
+use crate::segments::contents::{ShardRanges, key};
 use crate::segments::frame::{Frame, LogPosition, head_bytes};
 
 /// The inputs get the right checksum.
@@ -25,10 +25,11 @@ fn fuzz_frames() {
 
 #[test]
 fn fuzz_index_values() {
-    let names = ["pointer-large", "pointer-small", "ranges"];
+    let names = ["pointer-large", "pointer-small", "pointer-run", "ranges"];
     let examples = names.map(|name| golden(&format!("tests/golden/index-{name}.hex")));
     fuzz(examples, &[], |input| {
         let ranges = ShardRanges::decode(input).map(|ranges| ranges.encode().len());
-        (decode_pointer(input).is_some(), ranges)
+        let run = PointerRun::decode(&key(1, 2), input);
+        (run.map(|run| run.encode().len()), ranges)
     });
 }

@@ -5,7 +5,7 @@
 //! everything. A start replays the frames after it.
 //!
 //! ```text
-//! log        segment u64 ‖ offset u32 ‖ length u32 ‖ checksum u32 ‖ header of the entry, if it is large
+//! log        runs of pointers, see `pointers`
 //! default    "end": segment u64 ‖ offset u32, the end of the last frame
 //!            "position": the same when the store last started a flush. RocksDB also flushes by itself, after a full disk
 //!            "ranges": the first and the last entry of each shard at "position"
@@ -21,17 +21,15 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anabranch_store::entry::HEADER_LEN;
 use anabranch_store::{Family, KeyRange, StoreError};
 use rocksdb::WriteBatch;
-use smallvec::SmallVec;
 
 pub(crate) use self::relocation::Relocation;
-use crate::fault::io_error;
 use crate::open::Database;
+use crate::pointers::{self, Change};
 use crate::segments::contents::{Contents, Remains, ShardRanges};
-use crate::segments::files::{OpenSegments, SegmentFiles};
-use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer, u32_at, u64_at};
+use crate::segments::files::OpenSegments;
+use crate::segments::frame::{Frame, LogPosition, StoredOperation, u32_at, u64_at};
 use crate::segments::reader::{check_present, damage, read_tail, read_value};
 
 const END: &[u8] = b"end";
@@ -39,17 +37,10 @@ const POSITION: &[u8] = b"position";
 const RANGES: &[u8] = b"ranges";
 const GAPS: &[u8] = b"gaps";
 
-/// The headers of log values of at least this size are also in the index. Smaller values are read whole just as fast.
-const HEADER_COPY_BYTES_MIN: u32 = 8 * 1024;
-
 /// How often closing looks whether the readers are done.
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-const POINTER_BYTES: usize = 20;
 pub(crate) const POSITION_BYTES: usize = 12;
-
-/// Only one with a header needs an allocation.
-type EncodedPointer = SmallVec<[u8; POINTER_BYTES]>;
 
 /// Segments with deleted entries.
 pub(crate) struct Deleted {
@@ -163,7 +154,8 @@ impl Index {
             index.contents.occupancy.register(number);
         }
         for frame in &replay.frames {
-            index.apply(frame, segments)?;
+            // If RocksDB has flushed by itself, it has entries of which `contents` does not know yet.
+            index.apply_from(frame, segments, true)?;
         }
         Ok(index)
     }
@@ -185,37 +177,40 @@ impl Index {
         self.database.is_none()
     }
 
-    /// Puts what `frame` changes into memory. Its values are read from `segments` if the frame does not have them.
-    pub(crate) fn apply(
+    /// Puts what a new frame changes into memory.
+    pub(crate) fn apply(&mut self, frame: &Frame) -> Result<(), StoreError> {
+        self.apply_from(frame, &OpenSegments::default(), false)
+    }
+
+    /// The values are read from `segments` if the frame does not have them.
+    fn apply_from(
         &mut self,
         frame: &Frame,
         segments: &OpenSegments,
+        is_replay: bool,
     ) -> Result<(), StoreError> {
-        let batch = self.batch(frame, segments)?;
-        let bytes = batch.size_in_bytes() as u64;
-        self.database()?.write(batch)?;
+        let database = self.database.as_ref().ok_or(StoreError::Closed)?;
+        let mut batch = WriteBatch::default();
+        if frame.placement.position.segment != self.end.segment {
+            self.unflushed_bytes += pointers::store_newest(database)?;
+            put_summary(&mut batch, &self.contents, self.end.segment);
+        }
+        add_small_values(&mut batch, database, frame, segments)?;
+        batch.put(END, encode_position(frame.end()));
+        let changes = Change::all_of(frame, segments)?;
+        let may_replace = |place| is_replay || self.contents.reaches(place);
+        self.unflushed_bytes += pointers::apply(database, batch, changes, may_replace)?;
         for ended in self.end.segment..frame.end().segment {
             self.contents.occupancy.register(ended);
         }
         self.end = frame.end();
-        self.unflushed_bytes += bytes;
         count_entries(frame, &mut self.contents);
         Ok(())
     }
 
-    fn batch(&self, frame: &Frame, segments: &OpenSegments) -> Result<WriteBatch, StoreError> {
-        let mut batch = WriteBatch::default();
-        if frame.placement.position.segment != self.end.segment {
-            put_summary(&mut batch, &self.contents, self.end.segment);
-        }
-        add_operations(&mut batch, self.database()?, frame, segments, &Family::ALL)?;
-        batch.put(END, encode_position(frame.end()));
-        Ok(batch)
-    }
-
     /// Where the log entry under `key` is.
     pub(crate) fn position_of(&self, key: &[u8]) -> Result<Option<LogPosition>, StoreError> {
-        Ok(pointer_of(self.database()?, key)?.map(|pointer| pointer.position))
+        Ok(pointers::find(self.database()?, key)?.map(|pointer| pointer.value.position))
     }
 
     /// The segment of the last frame.
@@ -321,6 +316,7 @@ impl Index {
     fn checkpoint(&mut self) -> Result<WriteBatch, StoreError> {
         self.cancel_reservation();
         self.relocate(usize::MAX)?;
+        pointers::store_newest(self.database()?)?;
         let mut batch = WriteBatch::default();
         batch.put(POSITION, encode_position(self.end));
         batch.put(RANGES, self.contents.ranges().encode());
@@ -341,36 +337,25 @@ fn gaps_key(segment: u64) -> Vec<u8> {
     [GAPS, &segment.to_be_bytes()].concat()
 }
 
-/// Adds what `frame` changes in `families`.
-pub(crate) fn add_operations(
+/// Adds what `frame` changes besides log entries.
+fn add_small_values(
     batch: &mut WriteBatch,
     database: &Database,
     frame: &Frame,
     segments: &OpenSegments,
-    families: &[Family],
 ) -> Result<(), StoreError> {
     let mut in_memory = frame.values.iter();
-    let operations = frame.operations();
-    for operation in operations.filter(|operation| families.contains(&operation.family())) {
+    for operation in frame.operations() {
         match operation {
-            StoredOperation::Put { family, key, value } => {
-                let len = inline_bytes(family, value.len);
-                let start = match in_memory.next() {
-                    Some(value) => value.slice(..len),
-                    // A log entry is verified when it is read, and its header has a checksum of its own.
-                    None if family == Family::Log => {
-                        SegmentFiles::read(segments, value.position, len)
-                            .map_err(|error| io_error("read the log", &error))?
-                    }
-                    None => read_value(segments, family, key, value)?,
-                };
-                let column = database.family(family);
-                if family == Family::Log {
-                    batch.put_cf(column, key, encode_pointer(value, &start));
-                } else {
-                    batch.put_cf(column, key, &start);
+            StoredOperation::Put { family, key, value } => match in_memory.next() {
+                _ if family == Family::Log => {}
+                Some(value) => batch.put_cf(database.family(family), key, value),
+                None => {
+                    let value = read_value(segments, family, key, value)?;
+                    batch.put_cf(database.family(family), key, value);
                 }
-            }
+            },
+            _ if operation.family() == Family::Log => {}
             StoredOperation::Delete { family, key } => {
                 batch.delete_cf(database.family(family), key);
             }
@@ -410,15 +395,6 @@ pub(crate) fn count_entries(frame: &Frame, contents: &mut Contents) {
     }
 }
 
-/// How much of a value the index has.
-fn inline_bytes(family: Family, len: u32) -> usize {
-    match family {
-        Family::Log if len >= HEADER_COPY_BYTES_MIN => HEADER_LEN,
-        Family::Log => 0,
-        _ => len as usize,
-    }
-}
-
 pub(crate) fn encode_position(position: LogPosition) -> [u8; POSITION_BYTES] {
     let mut bytes = [0; POSITION_BYTES];
     bytes[..8].copy_from_slice(&position.segment.to_be_bytes());
@@ -432,40 +408,6 @@ pub(crate) fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
         segment: u64_at(bytes, 0),
         offset: u32_at(bytes, 8),
     })
-}
-
-fn encode_pointer(value: ValuePointer, start: &[u8]) -> EncodedPointer {
-    let mut pointer = [0; POINTER_BYTES];
-    pointer[..POSITION_BYTES].copy_from_slice(&encode_position(value.position));
-    pointer[12..16].copy_from_slice(&value.len.to_be_bytes());
-    pointer[16..].copy_from_slice(&value.checksum.to_be_bytes());
-    let mut encoded = SmallVec::from_buf(pointer);
-    encoded.extend_from_slice(start);
-    encoded
-}
-
-/// Where a log entry is, and its header if it is large.
-pub(crate) fn decode_pointer(stored: &[u8]) -> Option<(ValuePointer, &[u8])> {
-    let (pointer, header) = stored.split_first_chunk::<POINTER_BYTES>()?;
-    let pointer = ValuePointer {
-        position: decode_position(&pointer[..POSITION_BYTES])?,
-        len: u32_at(pointer, 12),
-        checksum: u32_at(pointer, 16),
-    };
-    Some((pointer, header))
-}
-
-/// Where the log entry under `key` is.
-pub(crate) fn pointer_of(
-    database: &Database,
-    key: &[u8],
-) -> Result<Option<ValuePointer>, StoreError> {
-    let Some(stored) = database.get(Family::Log, key)? else {
-        return Ok(None);
-    };
-    let pointer = decode_pointer(&stored);
-    let (pointer, _) = pointer.ok_or_else(|| unknown("the pointer to a log entry", &stored))?;
-    Ok(Some(pointer))
 }
 
 /// The log position up to which the index is flushed.

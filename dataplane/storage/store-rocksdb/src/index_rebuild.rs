@@ -8,10 +8,11 @@ use tracing::info;
 
 use crate::data_dir::DataDir;
 use crate::filled::{Filled, Source};
-use crate::index::{add_operations, count_entries, position, ranges};
+use crate::index::{count_entries, position, ranges};
 use crate::open::Database;
 use crate::options::RocksOptions;
-use crate::segments::contents::Contents;
+use crate::pointers::{self, Change};
+use crate::segments::contents::{Contents, place};
 use crate::segments::files::OpenSegments;
 use crate::tuning::INDEX_BYTES_MAX;
 
@@ -28,7 +29,7 @@ pub(crate) fn check(
         match source {
             Source::Frame(frame) => count_entries(frame, &mut contents),
             // Only the presence of the entry is checked, so any size will do.
-            Source::Kept { segment, key, .. } => contents.add(segment, key, 1),
+            Source::Kept { key, pointer } => contents.add(pointer.value.position.segment, key, 1),
         }
         options.check_cancelled()
     };
@@ -56,18 +57,12 @@ pub(crate) fn rebuild(
     Database::mark(&path)?;
     let database = Database::open_without_index(&path, options)?;
     let mut unflushed_bytes = 0;
+    let apply = |changes| pointers::apply(&database, WriteBatch::default(), changes, |_| true);
     let mut add = |source: Source<'_>| {
-        let mut batch = WriteBatch::default();
-        match source {
-            Source::Frame(frame) => {
-                add_operations(&mut batch, &database, frame, segments, &[Family::Log])?;
-            }
-            Source::Kept { key, stored, .. } => {
-                batch.put_cf(database.family(Family::Log), key, stored);
-            }
-        }
-        unflushed_bytes += batch.size_in_bytes() as u64;
-        database.write(batch)?;
+        unflushed_bytes += apply(match source {
+            Source::Frame(frame) => Change::all_of(frame, segments)?,
+            Source::Kept { key, pointer } => vec![Change::Put(place(key), pointer)],
+        })?;
         if unflushed_bytes >= INDEX_BYTES_MAX {
             unflushed_bytes = 0;
             database.flush()?;
@@ -78,12 +73,9 @@ pub(crate) fn rebuild(
     Filled::of(data_dir.path()).visit_log(segments, directory, position(&database)?, &mut add)?;
     if let Some(ranges) = ranges(&database)? {
         // Repeat the deletions, because some of them were recorded in segments that are already released.
-        let mut batch = WriteBatch::default();
-        for others in ranges.others() {
-            batch.delete_range_cf(database.family(Family::Log), others.start(), others.end());
-        }
-        database.write(batch)?;
+        apply(ranges.others().iter().map(Change::delete).collect())?;
     }
+    pointers::store_newest(&database)?;
     database.flush()?;
     Database::unmark(&path)?;
     Ok(database)

@@ -5,11 +5,14 @@ use std::path::Path;
 
 use anabranch_domain::ShardUid;
 use anabranch_store::Operation;
+use anabranch_store::entry::HEADER_LEN;
 use anabranch_store::keys::LogKey;
 
 use super::*;
 use crate::RocksOptions;
 use crate::data_dir::Access;
+use crate::pointers::PointerRun;
+use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{FrameBuilder, HEADER_BYTES, Placement};
 use crate::segments::golden_file::unchanged;
 use crate::segments::writer::LogWriter;
@@ -60,7 +63,7 @@ impl Started {
             value: vec![1; bytes].into(),
         });
         let frame = self.log.append(frame).expect("written");
-        let applied = self.index.apply(&frame, &OpenSegments::default());
+        let applied = self.index.apply(&frame);
         applied.expect("applied");
         frame
     }
@@ -215,17 +218,23 @@ fn the_index_has_its_golden_bytes() {
                 .expect("stored"),
         );
     }
+    let stored = database.get(Family::Log, &key(2)).expect("readable");
+    let golden = unchanged("index-pointer-run", &stored.expect("stored"));
+    let run = PointerRun::decode(&key(2), &golden).expect("a run");
+    // Releases before 0.7 have stored these runs of one entry.
     for (name, index, len, header) in [
-        ("index-pointer-large", 1, 10_000, HEADER_LEN),
-        ("index-pointer-small", 2, 5, 0),
+        ("index-pointer-large", 1, 10_000, Some([1; HEADER_LEN])),
+        ("index-pointer-small", 2, 5, None),
     ] {
-        let stored = database.get(Family::Log, &key(index)).expect("readable");
-        let golden = unchanged(name, &stored.expect("stored"));
-        let (pointer, copied) = decode_pointer(&golden).expect("a pointer");
+        let (place, pointer) = run.entry(index);
         assert_eq!(
-            (pointer.position.segment, pointer.len, copied.len()),
-            (1, len, header)
+            (pointer.value.position.segment, pointer.value.len),
+            (1, len)
         );
+        assert_eq!(pointer.header.as_deref(), header.as_ref());
+        let single = PointerRun::new(place, pointer);
+        let golden = unchanged(name, &single.encode());
+        assert_eq!(PointerRun::decode(&key(index), &golden), Some(single));
     }
     drop(store);
     let store = Started::new(dir.path());
@@ -291,10 +300,7 @@ fn half_relocated(dir: &Path) -> Started {
     };
     let mut store = Started::new(dir);
     let original = store.log.append(entries()).expect("written");
-    store
-        .index
-        .apply(&original, &OpenSegments::default())
-        .expect("applied");
+    store.index.apply(&original).expect("applied");
     let reserved = store.log.reserve_segment().expect("reserved");
     store.index.reserve();
     store.append(1_199, 1);

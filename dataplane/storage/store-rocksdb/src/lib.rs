@@ -24,6 +24,7 @@ mod manifest;
 mod migration;
 mod open;
 mod options;
+mod pointers;
 mod queue;
 mod read;
 mod regroup;

@@ -6,17 +6,16 @@
 mod read_around;
 
 use std::collections::VecDeque;
-use std::ops::{ControlFlow, Range};
+use std::iter::Peekable;
+use std::ops::ControlFlow;
 
-use anabranch_store::{Family, Order, StoreError};
+use anabranch_store::{Family, StoreError};
 use bytes::Bytes;
-use rocksdb::DBRawIterator;
 
 pub(crate) use self::read_around::ScatteredScans;
 use self::read_around::blocks_around;
-use crate::fault::damaged_value;
-use crate::index::decode_pointer;
-use crate::segments::contents::place;
+use crate::pointers::Found;
+use crate::segments::contents::{Place, key};
 use crate::segments::files::{OpenSegments, PREFETCH_BYTES, SegmentFiles};
 use crate::segments::frame::{LogPosition, ValuePointer};
 use crate::segments::reader::read_value;
@@ -34,14 +33,14 @@ const AHEAD_BYTES_MAX: u64 = 512 << 10;
 
 type Visit<'a> = dyn FnMut(&[u8], Bytes) -> ControlFlow<()> + 'a;
 
-/// Visits the entries from `cursor` on. The caller checks whether the cursor has stopped at an error.
+/// Visits `entries` until `visit` breaks.
 pub(crate) fn visit_entries(
     segments: &OpenSegments,
     scattered: &ScatteredScans,
-    cursor: &mut DBRawIterator<'_>,
-    order: Order,
+    entries: impl Iterator<Item = Found>,
     visit: &mut Visit<'_>,
-) -> Result<ControlFlow<()>, StoreError> {
+) -> Result<(), StoreError> {
+    let mut entries = entries.peekable();
     let mut spans = VecDeque::new();
     let mut prefetcher = Prefetcher::new(segments, scattered);
     let mut announced = 0;
@@ -55,7 +54,7 @@ pub(crate) fn visit_entries(
         let current = spans.front().map_or(0, Span::cost);
         let wanted = visited + current + AHEAD_BYTES_MAX.min(visited / 8);
         if (spans.is_empty() || announced < wanted)
-            && let Some(span) = Span::take(cursor, order, bytes_max)
+            && let Some(span) = Span::take(&mut entries, bytes_max)
         {
             prefetcher.announce(&span);
             announced += span.cost();
@@ -63,22 +62,12 @@ pub(crate) fn visit_entries(
             continue;
         }
         let Some(span) = spans.pop_front() else {
-            return match cursor.key() {
-                Some(key) => Err(damaged_value(Family::Log, key, "invalid index")),
-                None => Ok(ControlFlow::Continue(())),
-            };
+            return entries.next().transpose().map(drop);
         };
         if span.visit(segments, visit)?.is_break() {
-            return Ok(ControlFlow::Break(()));
+            return Ok(());
         }
         visited += span.cost();
-    }
-}
-
-pub(crate) fn advance(cursor: &mut DBRawIterator<'_>, order: Order) {
-    match order {
-        Order::Forward => cursor.next(),
-        Order::Backward => cursor.prev(),
     }
 }
 
@@ -107,7 +96,7 @@ impl<'a> Prefetcher<'a> {
         let is_scattered = short_in.is_some() && short_in == self.short_in;
         self.short_in = short_in;
         if is_scattered && self.loads_blocks.is_none() {
-            let (shard, _) = place(&span.keys[span.entries[0].key.clone()]);
+            let (shard, _) = span.entries[0].place;
             self.loads_blocks = Some(self.scans.join(shard));
         }
         if is_scattered && self.loads_blocks == Some(true) {
@@ -128,23 +117,20 @@ impl<'a> Prefetcher<'a> {
 struct Span {
     start: LogPosition,
     len: u32,
-    keys: Vec<u8>,
     entries: Vec<SpanEntry>,
 }
 
 struct SpanEntry {
-    /// In [`Span::keys`].
-    key: Range<usize>,
+    place: Place,
     pointer: ValuePointer,
 }
 
 impl Span {
-    /// `None` if the cursor is at its end, or at a value that is not a pointer.
-    fn take(cursor: &mut DBRawIterator<'_>, order: Order, bytes_max: u32) -> Option<Self> {
+    /// `None` at the end of `entries`, or at an error.
+    fn take(entries: &mut Peekable<impl Iterator<Item = Found>>, bytes_max: u32) -> Option<Self> {
         let mut span = Self::default();
-        while let Some((key, stored)) = cursor.item()
-            && let Some((pointer, _)) = decode_pointer(stored)
-        {
+        while let Some(Ok((place, found))) = entries.peek() {
+            let (place, pointer) = (*place, found.value);
             if span.entries.is_empty() {
                 span.start = pointer.position;
                 span.len = pointer.len;
@@ -153,13 +139,8 @@ impl Span {
             } else {
                 break;
             }
-            let at = span.keys.len();
-            span.keys.extend_from_slice(key);
-            span.entries.push(SpanEntry {
-                key: at..span.keys.len(),
-                pointer,
-            });
-            advance(cursor, order);
+            span.entries.push(SpanEntry { place, pointer });
+            entries.next();
         }
         (!span.entries.is_empty()).then_some(span)
     }
@@ -188,8 +169,8 @@ impl Span {
         } else {
             None
         };
-        for SpanEntry { key, pointer } in &self.entries {
-            let key = &self.keys[key.clone()];
+        for SpanEntry { place, pointer } in &self.entries {
+            let key = &key(place.0, place.1);
             let at = (pointer.position.offset - self.start.offset) as usize;
             let value = match shared
                 .as_ref()

@@ -1,9 +1,11 @@
 //! Opens RocksDB and provides the handle for all operations.
 
 use std::fs::{self, File};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use anabranch_store::{Family, KeyRange, StoreError};
+use anabranch_store::{Family, KeyRange, Order, StoreError};
+use parking_lot::RwLock;
 use rocksdb::{
     ColumnFamily, DB, DBRawIterator, FlushOptions, IteratorMode, LiveFile, Options, ReadOptions,
     WriteBatch, WriteOptions, properties,
@@ -13,10 +15,13 @@ use tracing::warn;
 use crate::fault::{io_error, read_error, rocks_error};
 use crate::manifest::Manifest;
 use crate::options::RocksOptions;
+use crate::pointers::newest::NewestRuns;
 use crate::tuning;
 
-/// A marker file that exists while the index of the log is damaged. The next start then rebuilds the index.
+/// If this file is empty, the index of the log is damaged, and the next start rebuilds it.
 const DAMAGED: &str = "INDEX_DAMAGED";
+/// What the file says otherwise. Releases before 0.7 cannot read runs of pointers, and rebuild the index if the file exists.
+const INTACT: &str = "The index is intact. This file makes releases before 0.7 build it again in their own format.\n";
 
 /// When RocksDB finds a damaged table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +33,8 @@ pub(crate) enum TableCheck {
 /// An open RocksDB.
 pub(crate) struct Database {
     db: DB,
+    /// The part of the column family `log` that RocksDB has not got yet.
+    pub(crate) newest_runs: RwLock<NewestRuns>,
     path: PathBuf,
     is_read_only: bool,
     write: WriteOptions,
@@ -72,6 +79,7 @@ impl Database {
         let db = DB::open_cf_descriptors_read_only(&base, path, families, false);
         Ok(Self {
             db: db.map_err(fail)?,
+            newest_runs: RwLock::default(),
             path: path.to_owned(),
             is_read_only: true,
             write: tuning::write(),
@@ -91,17 +99,28 @@ impl Database {
 
     /// Whether the index of the log is known to be damaged.
     pub(crate) fn is_marked(path: &Path) -> bool {
-        path.join(DAMAGED).exists()
+        path.join(DAMAGED)
+            .metadata()
+            .is_ok_and(|file| file.len() == 0)
     }
 
     pub(crate) fn mark(path: &Path) -> Result<(), StoreError> {
-        let created = File::create(path.join(DAMAGED)).and_then(|_| File::open(path)?.sync_all());
+        let created = File::create(path.join(DAMAGED))
+            .and_then(|file| file.sync_all())
+            .and_then(|()| File::open(path)?.sync_all());
         created.map_err(|error| io_error("mark the index as damaged", &error))
     }
 
     pub(crate) fn unmark(path: &Path) -> Result<(), StoreError> {
-        let removed = fs::remove_file(path.join(DAMAGED));
-        removed.map_err(|error| io_error("mark the index as whole", &error))
+        let new = path.join(DAMAGED).with_extension("new");
+        let write = || -> io::Result<()> {
+            let mut file = File::create(&new)?;
+            file.write_all(INTACT.as_bytes())?;
+            file.sync_all()?;
+            fs::rename(&new, path.join(DAMAGED))?;
+            File::open(path)?.sync_all()
+        };
+        write().map_err(|error| io_error("mark the index as whole", &error))
     }
 
     /// Converts an `error` of reading `key`. If it is damage to the index, the next start builds it again.
@@ -151,8 +170,12 @@ impl Database {
             .map_err(fail)?;
         let db = DB::open_cf_descriptors(&whole, path, tuning::column_families(options))
             .map_err(fail)?;
+        if !path.join(DAMAGED).exists() {
+            Self::unmark(path)?;
+        }
         Ok(Self {
             db,
+            newest_runs: RwLock::default(),
             path: path.to_owned(),
             is_read_only: false,
             write: tuning::write(),
@@ -265,6 +288,13 @@ impl Database {
         let references: Vec<_> = families.iter().collect();
         let flushed = self.db.flush_cfs_opt(&references, options);
         flushed.map_err(|error| self.write_error("flush", &error))
+    }
+}
+
+pub(crate) fn advance(cursor: &mut DBRawIterator<'_>, order: Order) {
+    match order {
+        Order::Forward => cursor.next(),
+        Order::Backward => cursor.prev(),
     }
 }
 

@@ -7,11 +7,10 @@ use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, KeyRange, Order, StoreError};
 use bytes::Bytes;
 
-use crate::fault::damaged_value;
-use crate::index::decode_pointer;
-use crate::log_scan::{ScatteredScans, advance, visit_entries};
-use crate::open::Database;
-use crate::segments::files::{OpenSegments, SegmentFiles};
+use crate::log_scan::{ScatteredScans, visit_entries};
+use crate::open::{Database, advance};
+use crate::pointers::{self, Pointer};
+use crate::segments::files::SegmentFiles;
 use crate::segments::reader::read_value;
 
 pub(crate) fn get(
@@ -20,9 +19,12 @@ pub(crate) fn get(
     family: Family,
     key: &[u8],
 ) -> Result<Option<Bytes>, StoreError> {
-    let (segments, stored) = files.with(|| database.get(family, key));
-    stored?
-        .map(|stored| value(&segments, family, key, &stored))
+    if family != Family::Log {
+        return Ok(database.get(family, key)?.map(Bytes::from));
+    }
+    let (segments, found) = files.with(|| pointers::find(database, key));
+    found?
+        .map(|pointer| read_value(&segments, family, key, pointer.value))
         .transpose()
 }
 
@@ -32,15 +34,16 @@ pub(crate) fn head(
     files: &SegmentFiles,
     key: &[u8],
 ) -> Result<Option<Bytes>, StoreError> {
-    let (segments, stored) = files.with(|| database.get(Family::Log, key));
-    let Some(stored) = stored? else {
+    let (segments, found) = files.with(|| pointers::find(database, key));
+    let Some(Pointer {
+        value: pointer,
+        header,
+    }) = found?
+    else {
         return Ok(None);
     };
-    let Some((pointer, header)) = decode_pointer(&stored) else {
-        return Err(damaged_value(Family::Log, key, "invalid index"));
-    };
-    if !header.is_empty() {
-        return Ok(Some(Bytes::copy_from_slice(header)));
+    if let Some(header) = header {
+        return Ok(Some(Bytes::copy_from_slice(&header[..])));
     }
     // The header has a checksum of its own, so it outlives damage to its records.
     let intact_header = || {
@@ -59,33 +62,11 @@ pub(crate) fn sizes(
     range: &KeyRange,
     visit: &mut dyn FnMut(u64, u64),
 ) -> Result<(), StoreError> {
-    let mut cursor = database.cursor(Family::Log, range);
-    cursor.seek_to_first();
-    while let Some((key, stored)) = cursor.item() {
-        let (Ok(entry), Some((pointer, _))) = (LogKey::decode(key), decode_pointer(stored)) else {
-            return Err(damaged_value(Family::Log, key, "invalid index"));
-        };
-        visit(entry.index, key.len() as u64 + u64::from(pointer.len));
-        cursor.next();
+    for entry in pointers::entries(database, range, Order::Forward) {
+        let ((_, index), pointer) = entry?;
+        visit(index, LogKey::LEN as u64 + u64::from(pointer.value.len));
     }
-    let end = cursor.status();
-    end.map_err(|error| database.read_error("scan", Family::Log, range.start(), &error))
-}
-
-/// Reads a value. `stored` is what RocksDB has under its key.
-pub(crate) fn value(
-    segments: &OpenSegments,
-    family: Family,
-    key: &[u8],
-    stored: &[u8],
-) -> Result<Bytes, StoreError> {
-    if family != Family::Log {
-        return Ok(Bytes::copy_from_slice(stored));
-    }
-    match decode_pointer(stored) {
-        Some((pointer, _)) => read_value(segments, family, key, pointer),
-        None => Err(damaged_value(family, key, "invalid index")),
-    }
+    Ok(())
 }
 
 pub(crate) fn scan(
@@ -100,29 +81,22 @@ pub(crate) fn scan(
     if range.is_empty() {
         return Ok(());
     }
-    let (segments, mut cursor) = files.with(|| database.cursor(family, range));
+    if family == Family::Log {
+        let (segments, entries) = files.with(|| pointers::entries(database, range, order));
+        return visit_entries(&segments, scans, entries, visit);
+    }
+    let mut cursor = database.cursor(family, range);
     match order {
         Order::Forward => cursor.seek_to_first(),
         Order::Backward => cursor.seek_to_last(),
     }
-    let mut last = range.start().to_vec();
-    if family == Family::Log {
-        let visited = visit_entries(&segments, scans, &mut cursor, order, &mut |key, value| {
-            key.clone_into(&mut last);
-            visit(key, value)
-        })?;
-        if visited.is_break() {
+    while let Some((key, value)) = cursor.item() {
+        if visit(key, Bytes::copy_from_slice(value)).is_break() {
             return Ok(());
         }
-    } else {
-        while let Some((key, value)) = cursor.item() {
-            if visit(key, Bytes::copy_from_slice(value)).is_break() {
-                return Ok(());
-            }
-            advance(&mut cursor, order);
-        }
+        advance(&mut cursor, order);
     }
     // The cursor also stops at a read error.
     let end = cursor.status();
-    end.map_err(|error| database.read_error("scan", family, &last, &error))
+    end.map_err(|error| database.read_error("scan", family, range.start(), &error))
 }

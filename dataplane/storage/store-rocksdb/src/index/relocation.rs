@@ -2,20 +2,21 @@
 
 use std::collections::VecDeque;
 
-use anabranch_store::{Family, StoreError, failpoints};
+use anabranch_store::{StoreError, failpoints};
 use rocksdb::WriteBatch;
 
-use super::{EncodedPointer, count_entries, encode_pointer, gaps_key, inline_bytes, put_summary};
+use super::{count_entries, gaps_key, put_summary};
 use crate::open::Database;
-use crate::segments::contents::{Contents, key, place};
+use crate::pointers::{self, Pointer, PointerRun};
+use crate::segments::contents::{Contents, place};
 use crate::segments::frame::{Frame, StoredOperation};
 use crate::segments::runs::Run;
 
 /// A fail-point.
 const BEFORE_STEP: &str = "store-regroup-before-relocation";
 
-/// A step relocates whole runs, so this bounds its duration.
-const RUN_ENTRIES_MAX: usize = 512;
+/// A step counts a shorter run as this many entries, because each run takes a search in RocksDB.
+const RUN_WEIGHT_MIN: u64 = 8;
 
 /// The entries of a regrouped segment to which the index does not point yet.
 pub(crate) struct Relocation {
@@ -30,8 +31,8 @@ struct CopiedRun {
     shard: u128,
     /// In its old segment.
     run: Run,
-    /// The new value in the index for each entry.
-    pointers: Vec<EncodedPointer>,
+    /// To the new segment.
+    pointers: PointerRun,
 }
 
 impl Relocation {
@@ -48,18 +49,16 @@ impl Relocation {
     pub(crate) fn add(&mut self, frame: &Frame, origins: &[u64]) {
         count_entries(frame, &mut self.written);
         for ((operation, entry), &segment) in frame.operations().zip(&frame.values).zip(origins) {
-            let StoredOperation::Put { family, key, value } = operation else {
+            let StoredOperation::Put { key, value, .. } = operation else {
                 unreachable!("a regrouped segment has only puts");
             };
             let (shard, index) = place(key);
             let bytes = (key.len() + entry.len()) as u64;
-            let pointer = encode_pointer(value, &entry[..inline_bytes(family, value.len)]);
+            let pointer = Pointer::new(value, entry);
             match self.waiting.back_mut() {
                 Some(last)
-                    if last.shard == shard
-                        && last.run.segment == segment
-                        && last.run.indexes().end == index
-                        && last.pointers.len() < RUN_ENTRIES_MAX =>
+                    if last.run.segment == segment
+                        && last.pointers.continues_with((shard, index), &pointer) =>
                 {
                     last.run.last = index;
                     last.run.bytes += bytes;
@@ -73,7 +72,7 @@ impl Relocation {
                         last: index,
                         bytes,
                     },
-                    pointers: vec![pointer],
+                    pointers: PointerRun::new((shard, index), pointer),
                 }),
             }
         }
@@ -84,7 +83,7 @@ impl Relocation {
     }
 
     /// Relocates about `entries` entries. Skips those that were deleted or written again since the reservation. Returns the bytes
-    /// that RocksDB has got. After an error, nothing has changed.
+    /// that RocksDB has got. After an error, the step can be repeated.
     pub(super) fn step(
         &mut self,
         database: &Database,
@@ -92,20 +91,19 @@ impl Relocation {
         entries: usize,
     ) -> Result<u64, StoreError> {
         failpoints::pass(BEFORE_STEP)?;
-        let column = database.family(Family::Log);
-        let mut batch = WriteBatch::default();
+        let mut bytes = 0;
+        let mut weight = 0;
         let mut moved = Vec::new();
         let mut copied_bytes = 0;
         let mut count = 0;
-        while batch.len() < entries
+        while weight < entries as u64
             && let Some(copied) = self.waiting.get(count)
         {
             for live in contents.live_parts(copied.shard, copied.run) {
-                let pointers = copied.run.indexes().zip(&copied.pointers);
-                for (index, pointer) in pointers.filter(|(index, _)| live.indexes().contains(index))
-                {
-                    batch.put_cf(column, key(copied.shard, index), pointer);
-                }
+                let places = (copied.shard, live.first)..(copied.shard, live.indexes().end);
+                let part = copied.pointers.part(&places).expect("a part of the run");
+                bytes += pointers::replace_stored(database, &part)?;
+                weight += RUN_WEIGHT_MIN.max(live.indexes().end - live.first);
                 moved.push((
                     copied.shard,
                     Run {
@@ -117,6 +115,7 @@ impl Relocation {
             copied_bytes += copied.run.bytes;
             count += 1;
         }
+        let mut batch = WriteBatch::default();
         if count == self.waiting.len() {
             put_summary(&mut batch, &self.written, self.segment);
             // A source outlives this if it has a damaged entry, and must not be regrouped again and again.
@@ -124,7 +123,7 @@ impl Relocation {
                 batch.put(gaps_key(*source), 0_u64.to_be_bytes());
             }
         }
-        let bytes = batch.size_in_bytes() as u64;
+        bytes += batch.size_in_bytes() as u64;
         database.write(batch)?;
         self.waiting.drain(..count);
         contents.add_runs(self.segment, moved.into_iter(), copied_bytes);

@@ -4,13 +4,14 @@
 use std::io;
 use std::sync::Arc;
 
-use anabranch_store::{Family, Reserve, StoreError, failpoints};
+use anabranch_store::{Family, Order, Reserve, StoreError, failpoints};
 
 use super::pace::Pace;
 use super::recent::SourceEntry;
 use crate::fault::{io_error, sync_error};
-use crate::index::{Relocation, decode_pointer};
-use crate::segments::contents::{Remains, place};
+use crate::index::Relocation;
+use crate::pointers;
+use crate::segments::contents::{Remains, key, place};
 use crate::segments::files::{OpenSegments, PREFETCH_BYTES, Replacement, SegmentFiles};
 use crate::segments::frame::{FrameBuilder, LogPosition, Placement};
 use crate::segments::reader::read_value;
@@ -87,25 +88,16 @@ impl Job {
         for range in remains.key_ranges() {
             self.pace.spend(0)?;
             let database = self.database.get_now()?;
-            let mut cursor = database.cursor(Family::Log, &range);
-            cursor.seek_to_first();
-            while let Some((key, stored)) = cursor.item() {
-                if let Some((pointer, _)) = decode_pointer(stored)
-                    && pointer.position.segment == remains.segment
-                    && let Ok(key) = key.try_into()
-                {
+            for entry in pointers::entries(&database, &range, Order::Forward) {
+                let ((shard, index), pointer) = entry?;
+                if pointer.value.position.segment == remains.segment {
                     entries.push(SourceEntry {
-                        key,
-                        pointer,
+                        key: key(shard, index),
+                        pointer: pointer.value,
                         value: None,
                     });
                 }
-                cursor.next();
             }
-            let end = cursor.status();
-            end.map_err(|error| {
-                database.read_error("regroup", Family::Log, range.start(), &error)
-            })?;
         }
         Ok(entries)
     }

@@ -27,7 +27,7 @@ const RUN_BYTES: usize = 40;
 const RANGE_BYTES: usize = LogKey::LEN + 8;
 
 /// A shard and a log index, as they are in a key.
-type Place = (u128, u64);
+pub(crate) type Place = (u128, u64);
 
 /// The live (not deleted) log entries, and the segments that contain them.
 #[derive(Clone, Debug, Default)]
@@ -276,6 +276,12 @@ impl Contents {
     fn runs_since(&self, shard: u128, index: u64) -> impl Iterator<Item = Run> {
         let contents = self.shards.get(&shard).into_iter();
         contents.flat_map(move |contents| contents.runs.since(index))
+    }
+
+    /// Whether the shard has this entry or a later one.
+    pub(crate) fn reaches(&self, (shard, index): Place) -> bool {
+        let contents = self.shards.get(&shard);
+        contents.is_some_and(|contents| contents.runs.last_index() >= Some(index))
     }
 
     /// The segment that has the entry under `key`.

@@ -11,7 +11,7 @@ from bench.comparison.shard_aims import CPU, P50, P99, RATE, Quantity
 from bench.page.run import FERROKINESIS, SHARD_COUNTS, IncompleteRunError, Report, Run
 from bench.page.tables import Cell, figures, paragraph
 from bench.replicated import day_costs
-from bench.replicated.work import BACKLOG_RECORDS, KAFKA, NATS, ORDINARY_DAY, PLAIN, ROWS, steady_rate
+from bench.replicated.work import BACKLOG_RECORDS, KAFKA, KAFKA_TLS, NATS, ORDINARY_DAY, PLAIN, ROWS, steady_rate
 
 
 @dataclass(frozen=True)
@@ -78,10 +78,11 @@ def page(template: str, run: Run) -> str:
     return string.Template(template).substitute(
         machine=machine(single.at("machine")),
         method=method(run),
-        single=beside(single, FERROKINESIS, (*PUT_RECORDS, *PUT_RECORD, *SINGLE_READS)),
+        single=beside(single, (*PUT_RECORDS, *PUT_RECORD, *SINGLE_READS), FERROKINESIS),
         resources=resources(single),
-        put_record=beside(replicated, NATS, PUT_RECORD),
-        batches=beside(replicated, KAFKA, (*PUT_RECORDS, *STEADY, BACKLOG, PLAIN_BACKLOG)),
+        put_record=beside(replicated, PUT_RECORD, NATS),
+        batches=beside(replicated, PUT_RECORDS, KAFKA, KAFKA_TLS),
+        steady_rates_and_reads=beside(replicated, (*STEADY, BACKLOG, PLAIN_BACKLOG), KAFKA),
         backlog=f"{BACKLOG_RECORDS:,}",
         ordinary_day=ordinary_day(replicated),
         consumers=consumers(replicated),
@@ -111,9 +112,9 @@ def method(run: Run) -> str:
     )
 
 
-def beside(report: Report, peer: str, lines: tuple[Line, ...]) -> str:
-    rows = {line.title: [line.cell(report), line.cell(report, peer)] for line in lines}
-    return figures(["Workload", "Anabranch", str(report.at("versions", peer))], rows)
+def beside(report: Report, lines: tuple[Line, ...], *peers: str) -> str:
+    rows = {line.title: [line.cell(report), *(line.cell(report, peer) for peer in peers)] for line in lines}
+    return figures(["Workload", "Anabranch", *(str(report.at("versions", peer)) for peer in peers)], rows)
 
 
 def resources(single: Report) -> str:

@@ -80,8 +80,9 @@ def replicated():
     }
     return {
         "title": "Three replicas",
-        "versions": {"NATS": "NATS 2", "Kafka": "Kafka 4"},
+        "versions": {"NATS": "NATS 2", "Kafka": "Kafka 4", "Kafka with TLS": "Kafka 4 with TLS"},
         "manyShards": {
+            "Kafka with TLS": {"shards": rows(7_000, 8.0)["shards"]},
             "anabranch": ours | ordinary_day(10),
             "NATS": rows(5_000, 1.0),
             "Kafka": rows(10_000, 8.0) | ordinary_day(20),
@@ -94,6 +95,7 @@ def test_the_page_has_medians_and_no_aims(single, replicated):
     page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
     assert "| `PutRecord`, 32 producers | 20,000 records/s | 5,000 records/s |" in page
     assert "| `PutRecords`, 800 shards: CPU time for a record | 35.0 µs |" in page
+    assert "| `PutRecords`, 80 shards | 20,000 records/s | 10,000 records/s | 7,000 records/s |" in page
     assert "| `SubscribeToShard` | 10,000 records/s | 50 % | 1.20 s |" in page
     assert "CBOR without TLS | 30,000 records/s | 10,000 records/s |" in page
     assert "differed from its median by up to 100 %" in page
@@ -117,7 +119,7 @@ def test_each_headline_is_a_row_of_the_page(single, replicated):
     texts = pages.texts(Run.of([single, replicated]))
     assert "`PutRecords`, 800 shards | 20,000 records/s | Kafka, without fsync | 10,000 records/s |" in texts[pages.README]
     figures = re.compile(r"[\d,.]+ records/s").findall
-    page_rows = [figures(line) for line in texts[pages.PERFORMANCE].splitlines()]
+    page_rows = [figures(line)[:2] for line in texts[pages.PERFORMANCE].splitlines()]
     headlines = [figures(line) for line in texts[pages.README].splitlines() if line.startswith(("| Single", "| Three"))]
     assert len(headlines) == 4
     assert [headline for headline in headlines if headline not in page_rows] == []
@@ -216,7 +218,7 @@ def verdicts(replicated, work):
 def test_the_aims_compare_medians(replicated):
     assert verdicts(replicated, "PutRecord, 32 producers") == [True, True]
     assert verdicts(replicated, "PutRecord, 1 producer") == [False, None]
-    assert verdicts(replicated, "PutRecords") == [False, False, False]
+    assert verdicts(replicated, "PutRecords") == [None, True, None, True, None, False]
     assert verdicts(replicated, "Read a backlog") == [True, None]
     assert verdicts(replicated, "From put to consumer") == [None, True, None, None, True]
     assert verdicts(replicated, "800 shards, each") == [True, False]

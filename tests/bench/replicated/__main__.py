@@ -27,8 +27,21 @@ from bench.cold import work as cold
 from bench.cold.kafka import brokers
 from bench.cold.method import measure_all
 from bench.comparison import selection
-from bench.replicated import aims, anabranch, growth, kafka, many_shards, nats, ordinary_day, resharding, single, testbed, zones
-from bench.replicated.work import KAFKA, LONG_ROWS, NATS, ORDINARY_DAY, ROWS, SINGLE, Figure, Plan, table
+from bench.replicated import (
+    aims,
+    anabranch,
+    batches,
+    growth,
+    kafka,
+    many_shards,
+    nats,
+    ordinary_day,
+    resharding,
+    single,
+    testbed,
+    zones,
+)
+from bench.replicated.work import BATCHES, KAFKA, KAFKA_TLS, LONG_ROWS, NATS, ORDINARY_DAY, ROWS, SINGLE, Figure, Plan, table
 from e2e.installation import CHART, target_dir
 
 SUBJECTS = (*anabranch.SUBJECTS, "single", "nats", "kafka")
@@ -40,7 +53,6 @@ MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
     "put-record": many_shards.put_record,
     "overload": many_shards.overload,
     "create": many_shards.create,
-    "shards": many_shards.puts,
     "paced": many_shards.paced,
     "fan-out": many_shards.fan_out,
     "backlog": many_shards.backlog,
@@ -93,6 +105,8 @@ def main() -> int:
     elif not chosen.keep and testbed.KEPT.exists:
         print("bench: the cluster of --keep runs beside this measurement; --down removes it", file=sys.stderr)
     measure_peers(report, systems, rows, plan)
+    if "kafka" in systems and "anabranch" not in systems:
+        measure_batches(report, None, systems, plan)
     if cold.ROW in rows and "kafka" in systems:
         with scratch_folder() as scratch:
             report.cold[KAFKA] = measure_all(functools.partial(brokers, 3, CACHE, scratch), cold.Work.all(chosen))
@@ -106,10 +120,12 @@ def main() -> int:
                 bed.delete(*bed.streams())
                 ours, report.at_rest = anabranch.measure(bed.installation, titles, chosen.seconds, chosen.idle_shards)
                 report.basic = ours | report.basic
+            if "anabranch" in systems:
+                measure_batches(report, bed, systems, plan)
             for row, shards in steps:
                 if row == ORDINARY_DAY:
                     measure_ordinary_day(report, bed, systems, shards, plan)
-                else:
+                elif row != BATCHES:
                     result = attempt(f"{row}, {shards} shards", MEASUREMENTS[row], bed, shards, plan)
                     report.add("anabranch", row, shards, result)
             if has_cold_row:
@@ -143,6 +159,7 @@ class Report:
         self._folder.mkdir(parents=True, exist_ok=True)
         (self._folder / "replicated.md").write_text(text)
         versions = {NATS: f"NATS JetStream {nats.VERSION[1:]}", KAFKA: f"Kafka {kafka.VERSION}"}
+        versions[KAFKA_TLS] = f"{versions[KAFKA]} with TLS"
         results = {"title": "Three replicas", "versions": versions, "manyShards": self.many, cold.KEY: self.cold}
         (self._folder / "replicated.json").write_text(json.dumps(results, indent=2) + "\n")
         return text
@@ -164,6 +181,18 @@ def measure_peers(report: Report, systems: list[str], rows: list[str], plan: Pla
             with scratch_folder() as scratch:
                 report.add(system, "put-record", shards, attempt(f"{system}, put-record", measure, scratch, shards, plan))
     report.write()
+
+
+def measure_batches(report: Report, bed: testbed.Testbed | None, systems: Sequence[str], plan: Plan) -> None:
+    with contextlib.ExitStack() as running:
+        peers = {}
+        for name in (KAFKA, KAFKA_TLS) if "kafka" in systems else ():
+            client = kafka.Client(CACHE, running.enter_context(scratch_folder()), has_tls=name == KAFKA_TLS)
+            peers[name] = running.enter_context(contextlib.closing(client))
+        for shards in plan.shard_counts(BATCHES):
+            found = attempt(f"{BATCHES}, {shards} shards", batches.measure, bed, peers, shards, plan)
+            for system, result in ({"anabranch" if bed else KAFKA: found} if "failed" in found else found).items():
+                report.add(system, BATCHES, shards, result)
 
 
 def measure_ordinary_day(report: Report, bed: testbed.Testbed, systems: Sequence[str], shards: int, plan: Plan) -> None:

@@ -10,11 +10,22 @@ from bench.comparison.aims import Row
 from bench.comparison.runs import ONLY, troubles
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Aim
 from bench.replicated import day_costs, zone_aims
-from bench.replicated.work import GROWTH_SECONDS, GROWTH_SHARE, KAFKA, KAFKA_TITLE, NATS, ORDINARY_DAY, PLAIN, SINGLE, steady_rate
+from bench.replicated.work import (
+    GROWTH_SECONDS,
+    GROWTH_SHARE,
+    KAFKA,
+    KAFKA_TITLE,
+    KAFKA_TLS,
+    NATS,
+    ORDINARY_DAY,
+    PLAIN,
+    SINGLE,
+    steady_rate,
+)
 
 NATS_TITLE = "NATS JetStream with fsync"
-#: Times the rate of Kafka, by shard count.
-FACTORS = {4: 3, 80: 3, 800: 3}
+#: The CPU time for a record, as a share of that of Kafka with TLS, by shard count.
+CPU_SHARES = {4: 0.59, 80: 0.5, 800: 0.25}
 #: The numbers of producers for which PutRecord has aims of throughput and CPU time.
 MANY_PRODUCERS = ("32", "256")
 #: The p99 from put to subscriber with 800 shards.
@@ -51,8 +62,10 @@ def of_kafka(others: dict[str, dict]) -> runs.Runs | None:
 
 def throughput(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
     warnings = sum(report["warnings"] for report in ours[ONLY])
+    work = f"PutRecords, {shards:,} shards"
     return [
-        Aim(RATE, FACTORS.get(shards), KAFKA_TITLE).judge(f"PutRecords, {shards:,} shards", ours[ONLY], of_kafka(others)),
+        Aim(RATE, None, KAFKA_TITLE).judge(work, ours[ONLY], of_kafka(others)),
+        Aim(CPU, CPU_SHARES.get(shards), KAFKA_TLS).judge(work, ours[ONLY], others.get(KAFKA_TLS, {}).get(ONLY)),
         *([Row(f"Log, {shards:,} shards", "no warning", f"{warnings} warnings", False)] if warnings else []),
     ]
 

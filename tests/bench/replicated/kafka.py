@@ -16,7 +16,7 @@ from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
 from bench.comparison.runs import ONLY, median, p99, rate
-from bench.comparison.warm_up import STEP, Timing, WarmLoad
+from bench.comparison.warm_up import Timing, WarmLoad
 from bench.replicated.usage import Usage, repeat, told
 from bench.replicated.work import (
     BACKLOG_RECORDS,
@@ -48,13 +48,14 @@ BROKER_JVM = (
 )
 THREE_JVMS = (("java", *BROKER_JVM),) * 3
 FSYNC = "log.flush.interval.messages=1\n"
-#: A warm-up replaces a topic with more records, which take 9 GB with their replicas. Otherwise it could fill the disk.
-TOPIC_RECORDS_MAX = 3_000_000
+#: A run replaces a topic with more records, which take 4.5 GB with their replicas. Otherwise it could fill the disk.
+TOPIC_RECORDS_MAX = 1_500_000
+#: Of a key that lasts for one measurement.
+KEY_PASSWORD = "benchmark"
 #: The loads in `Keyed.java` for the row with fsync.
 WORK = {SATURATED: "batches", PACED: f"paced {PACE} 5", ONE: "singles 1", MANY: "singles 32"}
-#: The rows that Kafka has too, and their loads in `Keyed.java`. Of two values of `linger.ms`, the one with the lower p99 counts.
+#: The other rows of Kafka, and their loads in `Keyed.java`. Of two values of `linger.ms`, the one with the lower p99 counts.
 ROWS = {
-    "shards": ("batches",),
     "paced": ("paced {rate} 5", "paced {rate} 0"),
     "fan-out": ("fan-out {rate} 5", "fan-out {rate} 0"),
     "backlog": (f"backlog {BACKLOG_RECORDS}",),
@@ -96,6 +97,28 @@ replica.socket.receive.buffer.bytes=-1
 """
 
 
+def create_key(folder: Path) -> Path:
+    """One self-signed certificate, which all brokers present and trust."""
+    path = folder / "brokers.p12"
+    command = ["keytool", "-genkeypair", "-keyalg", "RSA", "-dname", "CN=broker", "-ext", "SAN=ip:127.0.0.1"]
+    subprocess.run([*command, "-keystore", str(path), "-storepass", KEY_PASSWORD], check=True, capture_output=True, timeout=60)
+    return path
+
+
+def tls_settings(port: int, controller: int, key: Path) -> str:
+    """Brokers replicate over mutual TLS, as Strimzi runs them. Clients have none, like ours. These lines replace earlier ones."""
+    return f"""
+listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller},REPLICATION://127.0.0.1:{free_port()}
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,REPLICATION:SSL
+inter.broker.listener.name=REPLICATION
+ssl.client.auth=required
+ssl.keystore.location={key}
+ssl.keystore.password={KEY_PASSWORD}
+ssl.truststore.location={key}
+ssl.truststore.password={KEY_PASSWORD}
+"""
+
+
 class Servers:
     """A broker for each command in `jvms`, for as long as the stack is open."""
 
@@ -106,14 +129,16 @@ class Servers:
         running: contextlib.ExitStack,
         more_settings: str,
         jvms: Sequence[Sequence[str]] = THREE_JVMS,
+        key: Path | None = None,
     ):
         ports, controllers = [free_port() for _ in jvms], [free_port() for _ in jvms]
 
         def start(number: int) -> Process:
             folder = scratch / f"kafka-{number}"
             folder.mkdir(parents=True)
+            tls = tls_settings(ports[number], controllers[number], key) if key else ""
             (folder / "server.properties").write_text(
-                settings(number, ports[number], controllers, folder / "data") + more_settings
+                settings(number, ports[number], controllers, folder / "data") + tls + more_settings
             )
             run_tool(
                 class_path,
@@ -175,10 +200,11 @@ def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
 class Client:
     """Three brokers and one generator, which start with the first run and serve all loads."""
 
-    def __init__(self, cache: Path, scratch: Path, more_settings: str = "") -> None:
+    def __init__(self, cache: Path, scratch: Path, more_settings: str = "", *, has_tls: bool = False) -> None:
         self._cache = cache
         self._scratch = scratch
         self._more_settings = more_settings
+        self._has_tls = has_tls
         self._running = contextlib.ExitStack()
         self._generator: Generator | None = None
         self._pids: dict[str, int] = {}
@@ -206,7 +232,7 @@ class Client:
 
     def run(self, load: str, partitions: int, timing: Timing) -> dict:
         self._generator = self._generator or self._start()
-        if timing == STEP and self._topic_records > TOPIC_RECORDS_MAX:
+        if self._topic_records > TOPIC_RECORDS_MAX:
             self.replace_topic()
         is_backlog = load in ROWS["backlog"]
         topic = f"backlog-{partitions}" if is_backlog else f"keyed-{partitions}-{self._topic_number}"
@@ -220,7 +246,8 @@ class Client:
 
     def _start(self) -> Generator:
         class_path = install(self._cache)
-        servers = Servers(class_path, self._scratch, self._running, self._more_settings)
+        key = create_key(self._scratch) if self._has_tls else None
+        servers = Servers(class_path, self._scratch, self._running, self._more_settings, key=key)
         arguments = (servers.addresses, RECORD_BYTES, BATCH)
         generator = Generator(class_path, LOAD / "Keyed.java", self._scratch, self._running, *arguments)
         self._pids = servers.pids | {"client": generator.process.pid}

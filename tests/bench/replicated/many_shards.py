@@ -36,10 +36,6 @@ def put_record(bed: Testbed, shards: int, plan: Plan) -> dict:
     return repeat({str(count): load("--producers", str(count)) for count in plan.producers}, plan)
 
 
-def puts(bed: Testbed, shards: int, plan: Plan) -> dict:
-    return repeat({ONLY: load_on(bed, stream_for_puts(bed, shards), shards, "put-records")}, plan)
-
-
 def paced(bed: Testbed, shards: int, plan: Plan) -> dict:
     flags = ("--rate", str(steady_rate(shards)))
     return repeat({ONLY: load_on(bed, stream_for_puts(bed, shards), shards, "put-records", *flags)}, plan)

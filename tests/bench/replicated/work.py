@@ -24,6 +24,7 @@ FULL_MEMORY_SECONDS = 1800
 SINGLE = "single server"
 NATS = "NATS"
 KAFKA = "Kafka"
+KAFKA_TLS = "Kafka with TLS"
 KAFKA_TITLE = "Kafka without fsync"
 
 SATURATED = "as many as are taken: 4 producers, 500 records of each under way"
@@ -33,13 +34,14 @@ MANY = "32 at a time"
 WORK = (SATURATED, PACED, ONE, MANY)
 
 
-#: The row in which Anabranch and Kafka take turns.
+#: The rows in which Anabranch and Kafka take turns.
+BATCHES = "shards"
 ORDINARY_DAY = "ordinary-day"
 #: The rows with many shards, and the shard counts that their aims name. Rows that can share a stream follow each other.
 ROWS = {
     "put-record": (4,),
     "create": (800,),
-    "shards": (4, 80, 800),
+    BATCHES: (4, 80, 800),
     "paced": (80,),
     "fan-out": (80, 800),
     "backlog": (80,),

@@ -430,11 +430,6 @@ impl Journal {
         }
     }
 
-    /// Drops the entries up to `index` from memory, as far as they are applied and on disk.
-    pub fn evict_through(&self, index: u64) {
-        self.with_mut(|state| state.evict_through(index));
-    }
-
     /// The invariant whose violation has stopped this replica.
     pub fn broken_invariant(&self) -> Option<&'static str> {
         self.look(|replica| replica.broken_invariant)

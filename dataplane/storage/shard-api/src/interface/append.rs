@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anabranch_domain::Record;
 use anabranch_domain::shard_state::AppendToken;
-use anabranch_store::entry::{self, BatchFull, PackedRecords, RecordKey};
+use anabranch_store::entry::{BatchFull, PackedRecords, RecordKey};
 
 use super::call::{CallPart, is_kept};
 
@@ -22,11 +22,6 @@ pub struct Append {
 }
 
 impl Append {
-    /// Bytes that the records take in the log.
-    pub fn stored_len(&self) -> usize {
-        self.records.iter().map(entry::stored_len).sum()
-    }
-
     pub fn pack(self) -> Result<PackedAppend, BatchFull> {
         Ok(PackedAppend {
             records: PackedRecords::of(self.records.iter().map(Into::into))?,

@@ -19,6 +19,9 @@ pub(super) const RUN_ENTRIES_MAX: u64 = 128;
 /// The headers of entries of at least this size are also in the index. Smaller entries are read whole just as fast.
 const HEADER_COPY_BYTES_MIN: u32 = 8 * 1024;
 
+/// Spares a growing run its first allocations.
+const FIRST_CAPACITY: usize = 32;
+
 /// Offset, length and checksum.
 const POINTER_BYTES: usize = 12;
 
@@ -75,10 +78,12 @@ pub(crate) struct PointerRun {
 
 impl PointerRun {
     pub(crate) fn new((shard, first): Place, pointer: Pointer) -> Self {
+        let mut pointers = Vec::with_capacity(FIRST_CAPACITY);
+        pointers.push(pointer);
         Self {
             shard,
             first,
-            pointers: vec![pointer],
+            pointers,
         }
     }
 

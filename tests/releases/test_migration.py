@@ -143,11 +143,16 @@ def test_a_disk_error_during_the_copy_changes_nothing(old, fault):
     assert_migrates(old)
 
 
-def test_probes_are_answered_during_the_migration(old):
-    old.env |= {"ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": "store-migration-before-verify=pause"}
+@pytest.mark.parametrize("is_migration", [True, False])
+def test_probes_are_answered_during_a_slow_start(old, is_migration):
+    if not is_migration:
+        old.start().stop()
+        (old.data_dir / "rocks/INDEX_DAMAGED").write_text("")
+    point = "store-migration-before-verify" if is_migration else "store-open-before-rocks"
+    old.env |= {"ANABRANCH_FAILPOINTS": "1", "FAILPOINTS": f"{point}=pause"}
     old.spawn()
-    k.eventually(lambda: "migration progress" in old.log(), what="the copy")
-    assert (old.admin_status("/healthz"), old.admin_status("/readyz")) == (200, 503)
+    k.eventually(lambda: old.admin_status("/healthz") == 200, seconds=60, what="an answer to the probe")
+    assert old.admin_status("/readyz") == 503
 
 
 def test_too_little_space_is_reported_first_and_the_reported_size_is_enough(old, tmp_path):

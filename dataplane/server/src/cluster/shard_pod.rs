@@ -33,7 +33,7 @@ use super::backup::BackupServer;
 use super::catalog_copy::{copy_catalog, trim_orphaned_logs};
 use super::catch_up::Readiness;
 use super::pod_clock;
-use crate::data_dir::{ClosedStore, Owner, open_and_answer_probes};
+use crate::data_dir::{ClosedStore, Owner, answering_probes};
 use crate::listeners::{ADMIN_TIMEOUTS, admin_connections, bind, check_ports};
 use crate::options::LimitSetting;
 use crate::process::Process;
@@ -157,15 +157,16 @@ async fn open_store(
 ) -> anyhow::Result<Arc<dyn Store>> {
     options.account()?;
     let memory = options.memory.budget();
-    let closed = ClosedStore::inspect(&options.storage, memory, metrics, Owner::ShardPod).await?;
+    let admin = options.admin_listen.address();
+    let inspection = ClosedStore::inspect(&options.storage, memory, metrics, Owner::ShardPod);
+    let closed = answering_probes(admin, inspection).await?;
     ShardManifest::open(closed.catalog(), 0)
         .await
         .context("read the shard manifest of this disk")?;
-    let admin = options.admin_listen.address();
     check_ports([options.listen].into_iter().chain(admin).collect()).await?;
     super::client().await?;
 
-    open_and_answer_probes(closed, admin).await
+    answering_probes(admin, closed.open()).await
 }
 
 async fn identify(

@@ -67,11 +67,6 @@ impl ClosedStore {
         Arc::clone(&self.catalog)
     }
 
-    /// Whether [`ClosedStore::open`] takes time in proportion to the data.
-    pub(crate) fn needs_migration(&self) -> bool {
-        needs_migration(&self.directory)
-    }
-
     /// For a directory whose `key_file` is missing: fails if it has encrypted records. To prove the opposite, it reads all records.
     pub(crate) async fn check_needs_no_keys(mut self, key_file: PathBuf) -> anyhow::Result<Self> {
         cancellable(Arc::clone(&self.options.is_cancelled), move || {

@@ -1,17 +1,17 @@
 //! The data directory of a single server or a shard pod: the names of its files, and how a start inspects and opens it.
 
 mod closed_store;
-mod migrating;
 mod private_files;
 mod shard_names;
+mod slow_start;
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
 
 pub(crate) use closed_store::ClosedStore;
-pub(crate) use migrating::open_and_answer_probes;
 pub(crate) use shard_names::ShardNames;
+pub(crate) use slow_start::answering_probes;
 
 /// The keys for encryption at rest, unless `--encryption-keys` names another file.
 pub(crate) const KEY_FILE: &str = "encryption-keys.yaml";

@@ -23,7 +23,7 @@ use anyhow::Context;
 use prometheus::Registry;
 
 use super::{StandaloneOptions, preflight};
-use crate::data_dir::{ClosedStore, KEY_FILE, Owner, open_and_answer_probes};
+use crate::data_dir::{ClosedStore, KEY_FILE, Owner, answering_probes};
 use crate::gateways::{self, Backend, ServiceParts};
 use crate::restore::drill;
 use crate::shards::{ClockKeeper, ShardParts, Shards, connect_bucket, shard_limits};
@@ -85,8 +85,9 @@ pub(super) async fn assemble(
 
     // Until the store is opened, a start that fails leaves the directory as it was.
     let memory = options.memory.budget();
-    let mut closed =
-        ClosedStore::inspect(storage, memory, &store_metrics, Owner::SingleServer).await?;
+    let admin = options.listeners.admin_listen.address();
+    let inspection = ClosedStore::inspect(storage, memory, &store_metrics, Owner::SingleServer);
+    let mut closed = answering_probes(admin, inspection).await?;
     storage.bucket.open()?;
     preflight::check(options, account.id, manifests).await?;
     LocalCatalog::open(
@@ -107,7 +108,7 @@ pub(super) async fn assemble(
     };
 
     let machine = Machine {
-        store: open_and_answer_probes(closed, options.listeners.admin_listen.address()).await?,
+        store: answering_probes(admin, closed.open()).await?,
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy::new()),
     };

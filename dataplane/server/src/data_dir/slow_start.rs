@@ -1,16 +1,16 @@
-//! Answers probes while the data directory is migrated, so that Kubernetes does not restart the pod.
+//! Answers probes while a start migrates the data directory or builds its index again, so that Kubernetes does not restart the pod.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_net::ClientTimeouts;
 use anabranch_process::Admin;
-use anabranch_store::Store;
 use prometheus::Registry;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::closed_store::ClosedStore;
 use crate::listeners::{admin_connections, bind};
 
 const TIMEOUTS: ClientTimeouts = ClientTimeouts {
@@ -18,19 +18,26 @@ const TIMEOUTS: ClientTimeouts = ClientTimeouts {
     idle_max: Duration::from_secs(10),
 };
 
-/// Opens the store. During a migration, `admin_listen` says that the process is healthy and not ready. The port is free again
+/// Most starts are quicker, and open the port only when they can serve it.
+const QUICK_START_MAX: Duration = Duration::from_secs(5);
+
+/// If `work` takes long, `admin_listen` says meanwhile that the process is healthy and not ready. The port is free again
 /// afterwards.
-pub(crate) async fn open_and_answer_probes(
-    store: ClosedStore,
+pub(crate) async fn answering_probes<T>(
     admin_listen: Option<SocketAddr>,
-) -> anyhow::Result<Arc<dyn Store>> {
-    let Some(address) = admin_listen.filter(|_| store.needs_migration()) else {
-        return store.open().await;
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let mut work = pin!(work);
+    if let Ok(done) = timeout(QUICK_START_MAX, &mut work).await {
+        return done;
+    }
+    let Some(address) = admin_listen else {
+        return work.await;
     };
     let admin = Admin {
         registry: Registry::new(),
         readiness: Arc::new(|| {
-            Err("migrating the data directory: the log shows the progress".to_owned())
+            Err("opening the data directory: the log shows the progress".to_owned())
         }),
         before_scrape: Arc::new(|| {}),
     };
@@ -40,7 +47,7 @@ pub(crate) async fn open_and_answer_probes(
     let serving = connections.serve(bind(address).await?, admin.router().into(), None);
     let opening = async {
         let _stop_serving = stop.drop_guard();
-        store.open().await
+        work.await
     };
     let (opened, ()) = tokio::join!(opening, serving);
     opened

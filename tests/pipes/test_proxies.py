@@ -102,7 +102,7 @@ def test_no_proxy_exempts_a_source_and_the_state_names_a_proxy_that_refuses(site
         texts = [exempt.manifest(), refused.manifest(endpoint=f"https://localhost:{free_port()}")]
         worker = start("---\n".join(texts), ALL_PROXY=with_password(proxy), NO_PROXY="127.0.0.0/8")
         exempt.wait_for_copies()
-        refused.wait_for(f"proxy {proxy.url}/: CONNECT is refused: 403 Forbidden")
+        refused.wait_for(f"proxy {proxy.url}/: tunnel error: unsuccessful")
     assert PASSWORD not in worker.log()
 
 

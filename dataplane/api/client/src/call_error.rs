@@ -23,7 +23,7 @@ pub enum CallError {
     #[error("{action}: connection lost: {source}")]
     Broken {
         action: &'static str,
-        source: hyper::Error,
+        source: Box<dyn std::error::Error + Send + Sync>,
     },
     #[error("{action}: no response within {} s", after.as_secs())]
     TimedOut {

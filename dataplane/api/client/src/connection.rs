@@ -1,24 +1,30 @@
 //! Connection pool for one endpoint. HTTP/1.1 uses one connection per concurrent call, HTTP/2 one for all calls.
 
-use std::io;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{io, iter};
 
+use anabranch_domain::with_causes;
 use anabranch_transfer::Upload;
+use anabranch_user_files::tls::client_trusting;
 use bytes::Bytes;
-use http::uri::PathAndQuery;
-use http::{Request, Response, Uri, header};
+use http::{Request, Response, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use parking_lot::Mutex;
-use tokio::time::Instant;
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::Client;
+use hyper_util::client::proxy::matcher::Matcher;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use rustls::{ClientConfig, RootCertStore};
 
-use super::{Endpoint, Route};
-use crate::link_local;
-use crate::proxy::Proxy;
-use crate::socket::{self, HTTP1, HTTP2, Socket};
+use crate::connector::{Connector, ProxyUse};
+use crate::link_local::LinkLocalError;
+use crate::{Endpoint, Route, trust};
+
+/// The names of the protocols in ALPN.
+const HTTP1: &[u8] = b"http/1.1";
+const HTTP2: &[u8] = b"h2";
 
 /// Idle HTTP/1.1 connections that the pool keeps. Further ones are closed after their response.
 const IDLE_MAX: usize = 64;
@@ -38,9 +44,10 @@ const DEDICATED_WINDOW_BYTES: u32 = 2 << 20;
 const DEDICATED_BUFFER_BYTES: usize = 32 << 10;
 /// The receive buffer of a dedicated socket on a [`Route::Local`], small enough for hundreds of them. Linux doubles it. A connection
 /// carries at most this much in one round trip, so all other sockets leave the size to the kernel.
-const LOCAL_SOCKET_BYTES: u32 = 128 << 10;
+const LOCAL_SOCKET_BYTES: usize = 128 << 10;
 
 type RequestBody = Upload<Full<Bytes>>;
+type Pool = Client<HttpsConnector<Connector>, RequestBody>;
 
 /// Which connection a request gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,81 +65,79 @@ pub enum Protocol {
     Http2,
 }
 
-/// The connection pool of one client.
+/// The connections of one client.
 #[derive(Debug)]
 pub struct Connections {
     endpoint: Endpoint,
-    tls: Option<Arc<rustls::ClientConfig>>,
+    tls: Option<Arc<ClientConfig>>,
     protocol: Protocol,
     route: Route,
-    proxy: Option<Proxy>,
-    idle: Mutex<Vec<Idle>>,
-}
-
-#[derive(Debug)]
-struct Idle {
-    sender: Sender,
-    since: Instant,
-}
-
-impl Idle {
-    fn new(sender: Sender) -> Self {
-        let since = Instant::now();
-        Self { sender, since }
-    }
-
-    fn is_usable(&self) -> bool {
-        match &self.sender {
-            Sender::Http1(sender) | Sender::Forwarded(sender) => {
-                !sender.is_closed() && self.since.elapsed() < SILENCE_MAX
-            }
-            Sender::Http2(sender) => !sender.is_closed(),
-        }
-    }
-}
-
-/// One open connection.
-#[derive(Debug)]
-pub enum Sender {
-    Http1(http1::SendRequest<RequestBody>),
-    /// HTTP/1.1 to a proxy, which passes each request on.
-    Forwarded(http1::SendRequest<RequestBody>),
-    Http2(http2::SendRequest<RequestBody>),
+    proxy: Option<ProxyUse>,
+    pooled: Pool,
+    dedicated: Pool,
 }
 
 /// Why a request got no response.
 #[derive(Debug)]
 pub enum SendError {
     Connect(io::Error),
-    Broken(hyper::Error),
-}
-
-/// A request that has failed on one connection.
-struct FailedSend {
-    error: hyper::Error,
-    /// The request, if none of it was sent.
-    unsent: Option<Request<RequestBody>>,
+    Broken(Box<dyn Error + Send + Sync>),
 }
 
 impl Connections {
     /// `tls` is for an endpoint with `https`.
     pub fn new(
         endpoint: Endpoint,
-        tls: Option<Arc<rustls::ClientConfig>>,
+        tls: Option<Arc<ClientConfig>>,
         protocol: Protocol,
         route: Route,
     ) -> Self {
-        let proxy = match route {
-            Route::Local | Route::Direct => None,
-            Route::Proxied | Route::Guarded => Proxy::of(&endpoint),
+        let url = endpoint
+            .to_string()
+            .parse()
+            .ok()
+            .filter(|_| matches!(route, Route::Proxied | Route::Guarded));
+        let proxy = url
+            .and_then(|url| Matcher::from_env().intercept(&url))
+            .map(|proxy| ProxyUse {
+                proxy,
+                tls: offering(
+                    tls.clone()
+                        .or_else(|| trust::tls_config(None).ok())
+                        .as_deref(),
+                    &[HTTP1],
+                ),
+                // Many proxies open tunnels only to the port of HTTPS.
+                forwards: tls.is_none() && protocol == Protocol::Http1,
+            });
+        let pool = |sharing| {
+            let connector = Connector {
+                endpoint: endpoint.clone(),
+                proxy: proxy.clone(),
+                is_guarded: route == Route::Guarded,
+                receive_bytes: (route == Route::Local && sharing == Sharing::Dedicated)
+                    .then_some(LOCAL_SOCKET_BYTES),
+            };
+            let protocols: &[&[u8]] = match (protocol, sharing) {
+                (Protocol::Http2, _) => &[HTTP2],
+                // AWS documents `SubscribeToShard` only for HTTP/2. Other servers may lack it.
+                (Protocol::Http1, Sharing::Dedicated) if route != Route::Local => &[HTTP2, HTTP1],
+                (Protocol::Http1, _) => &[HTTP1],
+            };
+            new_pool(
+                (connector, offering(tls.as_deref(), protocols)).into(),
+                protocol,
+                sharing,
+            )
         };
         Self {
+            pooled: pool(Sharing::Pooled),
+            dedicated: pool(Sharing::Dedicated),
             endpoint,
             tls,
             protocol,
             route,
             proxy,
-            idle: Mutex::default(),
         }
     }
 
@@ -150,232 +155,90 @@ impl Connections {
         self.route
     }
 
-    /// Sends one request, which has a path and the header `Host`, and returns the response with its connection. After reading the body,
-    /// the caller returns the connection with [`Connections::release`], or drops it.
+    /// Sends one request, whose URL is only a path.
     pub async fn send(
         &self,
         mut request: Request<RequestBody>,
-        mut sharing: Sharing,
-    ) -> Result<(Response<Incoming>, Sender), SendError> {
-        if self.protocol == Protocol::Http2 {
-            sharing = Sharing::Pooled;
-        }
-        while sharing == Sharing::Pooled
-            && let Some(mut sender) = self.take_idle()
+        sharing: Sharing,
+    ) -> Result<Response<Incoming>, SendError> {
+        let url = format!("{}{}", self.endpoint, request.uri());
+        *request.uri_mut() = url.parse().expect("an endpoint forms a valid URL");
+        // The pool adds the header again unless it uses HTTP/2.
+        request.headers_mut().remove(header::HOST);
+        if let Some(password) = self
+            .proxy
+            .as_ref()
+            .filter(|it| it.forwards)
+            .and_then(|it| it.proxy.basic_auth())
         {
-            self.address(&mut request, &sender);
-            match sender.send(request).await {
-                Ok(response) => return Ok((response, sender)),
-                // The server closed the idle connection. The request was not sent, so another connection can send it.
-                Err(FailedSend {
-                    unsent: Some(unsent),
-                    ..
-                }) => request = unsent,
-                Err(failed) => return Err(SendError::Broken(failed.error)),
-            }
+            request
+                .headers_mut()
+                .insert(header::PROXY_AUTHORIZATION, password.clone());
         }
-        let mut sender = Box::pin(self.connect(sharing)).await?;
-        self.address(&mut request, &sender);
-        match sender.send(request).await {
-            Ok(response) => Ok((response, sender)),
-            Err(failed) => Err(SendError::Broken(failed.error)),
-        }
-    }
-
-    /// Returns a connection to the pool. Its response must have been read to the end.
-    pub fn release(&self, sender: Sender) {
-        // An HTTP/2 connection has stayed in the pool, because all calls share it.
-        if matches!(sender, Sender::Http2(_)) {
-            return;
-        }
-        let mut idle = self.idle.lock();
-        if idle.len() < IDLE_MAX {
-            idle.push(Idle::new(sender));
-        }
-    }
-
-    fn take_idle(&self) -> Option<Sender> {
-        let mut idle = self.idle.lock();
-        while !idle.last()?.is_usable() {
-            idle.pop();
-        }
-        match &idle.last()?.sender {
-            Sender::Http1(_) | Sender::Forwarded(_) => idle.pop().map(|it| it.sender),
-            Sender::Http2(sender) => Some(Sender::Http2(sender.clone())),
-        }
-    }
-
-    /// Names the server in `request` in the way that `sender` needs.
-    fn address(&self, request: &mut Request<RequestBody>, sender: &Sender) {
-        let path = request.uri().path_and_query().cloned();
-        let path = path.unwrap_or_else(|| PathAndQuery::from_static("/"));
-        *request.uri_mut() = match sender {
-            Sender::Http1(_) => Uri::from(path),
-            Sender::Forwarded(_) | Sender::Http2(_) => format!("{}{path}", self.endpoint)
-                .parse()
-                .expect("an endpoint forms a valid URL"),
+        let pool = match (sharing, self.protocol) {
+            (Sharing::Dedicated, Protocol::Http1) => &self.dedicated,
+            _ => &self.pooled,
         };
-        let headers = request.headers_mut();
-        match (sender, &self.proxy) {
-            (Sender::Forwarded(_), Some(proxy)) => proxy.authorize(headers),
-            (Sender::Http2(_), _) => drop(headers.remove(header::HOST)),
-            _ => {}
-        }
-    }
-
-    async fn connect(&self, sharing: Sharing) -> Result<Sender, SendError> {
-        let Some(proxy) = &self.proxy else {
-            let connected = self.connect_directly(sharing).await;
-            return self
-                .start(connected.map_err(SendError::Connect)?, sharing)
-                .await;
-        };
-
-        if self.route == Route::Guarded {
-            let checked = link_local::check_host(self.endpoint.host());
-            checked.map_err(|error| SendError::Connect(io::Error::other(error)))?;
-        }
-        let failed = |error: io::Error| SendError::Connect(proxy.failure(&error));
-        let to_proxy = proxy.connect(self.tls.as_ref()).await.map_err(failed)?;
-        // Many proxies open tunnels only to the port of HTTPS.
-        if self.tls.is_none() && self.protocol == Protocol::Http1 {
-            return start_http1(to_proxy, sharing).await.map(Sender::Forwarded);
-        }
-        let tunnel = proxy.tunnel(to_proxy, &self.endpoint).await;
-        self.start(tunnel.map_err(failed)?, sharing).await
-    }
-
-    async fn connect_directly(&self, sharing: Sharing) -> io::Result<Socket> {
-        let is_small = self.route == Route::Local && sharing == Sharing::Dedicated;
-        let addresses = match self.route {
-            Route::Guarded => {
-                link_local::resolve(self.endpoint.host(), self.endpoint.port()).await?
-            }
-            _ => socket::addresses(&self.endpoint).await?,
-        };
-        socket::connect(&addresses, is_small.then_some(LOCAL_SOCKET_BYTES)).await
-    }
-
-    /// Starts TLS and HTTP on a connection to the server.
-    async fn start(&self, mut connected: Socket, sharing: Sharing) -> Result<Sender, SendError> {
-        let mut protocol = self.protocol;
-        if let Some(config) = &self.tls {
-            let offered: &[&[u8]] = match (protocol, sharing) {
-                (Protocol::Http2, _) => &[HTTP2],
-                // AWS documents `SubscribeToShard` only for HTTP/2. Other servers may lack it.
-                (Protocol::Http1, Sharing::Dedicated) if self.route != Route::Local => {
-                    &[HTTP2, HTTP1]
-                }
-                (Protocol::Http1, _) => &[HTTP1],
-            };
-            let secured = socket::secure(connected, &self.endpoint, config, offered).await;
-            let secured = secured.map_err(SendError::Connect)?;
-            if secured.get_ref().1.alpn_protocol() == Some(HTTP2) {
-                protocol = Protocol::Http2;
-            }
-            connected = Box::new(secured);
-        }
-        if protocol == Protocol::Http1 {
-            return start_http1(connected, sharing).await.map(Sender::Http1);
-        }
-        let sender = start_http2(connected, sharing).await?;
-        if sharing == Sharing::Pooled {
-            let shared = Idle::new(Sender::Http2(sender.clone()));
-            self.idle.lock().push(shared);
-        }
-        Ok(Sender::Http2(sender))
-    }
-}
-
-async fn start_http1(
-    connected: Socket,
-    sharing: Sharing,
-) -> Result<http1::SendRequest<RequestBody>, SendError> {
-    let mut builder = http1::Builder::new();
-    if sharing == Sharing::Dedicated {
-        builder.max_buf_size(DEDICATED_BUFFER_BYTES);
-    }
-    let handshake = builder.handshake(TokioIo::new(connected)).await;
-    let (sender, connection) = handshake.map_err(SendError::Broken)?;
-    // Errors of this task also reach the request that waits for the response.
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
-async fn start_http2(
-    connected: Socket,
-    sharing: Sharing,
-) -> Result<http2::SendRequest<RequestBody>, SendError> {
-    let window_bytes = match sharing {
-        Sharing::Pooled => HTTP2_WINDOW_BYTES,
-        Sharing::Dedicated => DEDICATED_WINDOW_BYTES,
-    };
-    let mut builder = http2::Builder::new(TokioExecutor::new());
-    builder
-        .initial_stream_window_size(window_bytes)
-        .initial_connection_window_size(window_bytes)
-        .timer(TokioTimer::new())
-        .keep_alive_interval(SILENCE_MAX)
-        .keep_alive_timeout(PING_TIMEOUT)
-        .keep_alive_while_idle(true);
-    let handshake = builder.handshake(TokioIo::new(connected)).await;
-    let (sender, connection) = handshake.map_err(SendError::Broken)?;
-    tokio::spawn(connection);
-    Ok(sender)
-}
-
-impl Sender {
-    async fn send(
-        &mut self,
-        request: Request<RequestBody>,
-    ) -> Result<Response<Incoming>, FailedSend> {
-        let response = match self {
-            Self::Http1(sender) | Self::Forwarded(sender) => match sender.ready().await {
-                Ok(()) => sender.try_send_request(request).await,
-                Err(error) => {
-                    return Err(FailedSend {
-                        error,
-                        unsent: Some(request),
-                    });
-                }
-            },
-            Self::Http2(sender) => match sender.ready().await {
-                Ok(()) => sender.try_send_request(request).await,
-                Err(error) => {
-                    return Err(FailedSend {
-                        error,
-                        unsent: Some(request),
-                    });
-                }
-            },
-        };
-        response.map_err(|mut error| {
-            let unsent = error.take_message();
-            FailedSend {
-                error: error.into_error(),
-                unsent,
+        pool.request(request).await.map_err(|error| {
+            if error.is_connect() {
+                SendError::Connect(self.reason(&error))
+            } else {
+                SendError::Broken(with_causes(error.source().unwrap_or(&error)).into())
             }
         })
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn the_connections_to_a_silent_server_leave_the_pool_within_45_seconds() {
-        for protocol in [Protocol::Http1, Protocol::Http2] {
-            let endpoint = "http://127.0.0.1:1".parse().expect("an endpoint");
-            let pool = Connections::new(endpoint, None, protocol, Route::Direct);
-            let (socket, _server) = tokio::io::duplex(4096);
-            let sender = pool.start(Box::new(socket), Sharing::Pooled).await;
-            pool.release(sender.expect("open"));
-
-            tokio::time::sleep(Duration::from_secs(5)).await;
-            pool.release(pool.take_idle().expect("a recent connection"));
-            tokio::time::sleep(Duration::from_secs(40)).await;
-            assert!(pool.take_idle().is_none(), "{protocol:?}");
+    /// The innermost cause of a failure to connect. Callers look for the two types that it keeps.
+    fn reason(&self, error: &(dyn Error + 'static)) -> io::Error {
+        // The source of an `io::Error` is that of the error within it, which would be skipped.
+        let causes = iter::successors(Some(error), |&error| {
+            match error.downcast_ref::<io::Error>() {
+                Some(wrapper) => wrapper.get_ref().map(|inner| inner as _),
+                None => error.source(),
+            }
+        });
+        let cause = causes.last().unwrap_or(error);
+        if let Some(tls) = cause.downcast_ref::<rustls::Error>() {
+            io::Error::other(tls.clone())
+        } else if let Some(address) = cause.downcast_ref::<LinkLocalError>() {
+            io::Error::other(*address)
+        } else if let Some(ProxyUse { proxy, .. }) = &self.proxy {
+            // This URL has no password.
+            io::Error::other(format!("proxy {}: {cause}", proxy.uri()))
+        } else {
+            io::Error::other(cause.to_string())
         }
     }
+}
+
+/// Without `tls`, no server is trusted.
+fn offering(tls: Option<&ClientConfig>, protocols: &[&[u8]]) -> Arc<ClientConfig> {
+    let mut config = tls
+        .cloned()
+        .unwrap_or_else(|| client_trusting(RootCertStore::empty()));
+    config.alpn_protocols = protocols.iter().copied().map(Vec::from).collect();
+    Arc::new(config)
+}
+
+fn new_pool(connector: HttpsConnector<Connector>, protocol: Protocol, sharing: Sharing) -> Pool {
+    let mut builder = Client::builder(TokioExecutor::new());
+    let (idle_max, window_bytes) = match sharing {
+        Sharing::Pooled => (IDLE_MAX, HTTP2_WINDOW_BYTES),
+        Sharing::Dedicated => {
+            builder.http1_max_buf_size(DEDICATED_BUFFER_BYTES);
+            (0, DEDICATED_WINDOW_BYTES)
+        }
+    };
+    builder
+        .timer(TokioTimer::new())
+        .pool_timer(TokioTimer::new())
+        .pool_max_idle_per_host(idle_max)
+        .pool_idle_timeout((protocol == Protocol::Http1).then_some(SILENCE_MAX))
+        .http2_only(protocol == Protocol::Http2)
+        .http2_initial_stream_window_size(window_bytes)
+        .http2_initial_connection_window_size(window_bytes)
+        .http2_keep_alive_interval(SILENCE_MAX)
+        .http2_keep_alive_timeout(PING_TIMEOUT)
+        .http2_keep_alive_while_idle(true)
+        .build(connector)
 }

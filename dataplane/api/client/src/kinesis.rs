@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{CallError, Credentials, Endpoint, Route, Scheme, Subscription, timestamp, trust};
-use crate::connection::{Connections, Protocol, SendError, Sender, Sharing};
+use crate::connection::{Connections, Protocol, SendError, Sharing};
 use crate::server_clock::{ServerClock, ServerTime};
 
 /// The longest accepted response: 10 MiB of records as base64, with room for the JSON around them.
@@ -142,7 +142,6 @@ pub enum KeyOrder {
 pub struct PendingResponse {
     operation: Operation,
     response: Response<Incoming>,
-    sender: Sender,
 }
 
 impl PendingResponse {
@@ -348,9 +347,7 @@ impl Kinesis {
         let operation = Action::SubscribeToShard.into();
         let body = anabranch_wire::encode_request(self.codec, input);
         let pending = Box::pin(self.open(operation, body, sharing)).await?;
-        // The subscription owns the connection, which does not return to the pool.
-        let events = pending.response.into_body();
-        Ok(Subscription::new(events, pending.sender, self.codec))
+        Ok(Subscription::new(pending.response.into_body(), self.codec))
     }
 
     async fn send_with_retries<I: Serialize>(
@@ -410,7 +407,7 @@ impl Kinesis {
         let request = self.request(operation, body, &progress)?;
         let sent = self.clock.elapsed_millis();
         let sending = self.connections.send(request, sharing);
-        let (response, sender) = progress
+        let response = progress
             .unless_stalled(limit, sending)
             .await
             .ok_or(CallError::TimedOut {
@@ -429,7 +426,6 @@ impl Kinesis {
         let pending = PendingResponse {
             operation,
             response,
-            sender,
         };
         if pending.response.status().is_success() {
             return Ok(pending);
@@ -438,13 +434,15 @@ impl Kinesis {
         Err(self.service_error(operation, &response))
     }
 
-    /// Reads the response body and returns the connection to the pool.
     async fn read(&self, pending: PendingResponse) -> Result<Response<Bytes>, CallError> {
         let action = pending.operation.name;
         let mut bytes = Vec::with_capacity(pending.bytes());
         let (head, mut body) = pending.response.into_parts();
         let failure = |error: ReceiveError<hyper::Error>| match error {
-            ReceiveError::Broken(source) => CallError::Broken { action, source },
+            ReceiveError::Broken(source) => CallError::Broken {
+                action,
+                source: source.into(),
+            },
             ReceiveError::Stalled { .. } => CallError::Stalled {
                 action,
                 after: self.timeout,
@@ -458,7 +456,6 @@ impl Kinesis {
             }
             bytes.extend_from_slice(&piece);
         }
-        self.connections.release(pending.sender);
         Ok(Response::from_parts(head, bytes.into()))
     }
 

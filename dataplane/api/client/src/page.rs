@@ -3,7 +3,7 @@
 use anabranch_transfer::UploadProgress;
 use anyhow::{Context as _, anyhow, ensure};
 use bytes::Bytes;
-use http::{Request, header};
+use http::Request;
 use http_body_util::{BodyExt as _, Full, Limited};
 
 use crate::connection::{Connections, Protocol, SendError, Sharing};
@@ -17,10 +17,8 @@ pub async fn read_page(endpoint: &Endpoint, path: &str, bytes_max: usize) -> any
     };
     let route = Route::of_command(endpoint);
     let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1, route);
-    let request = Request::get(path)
-        .header(header::HOST, endpoint.authority())
-        .body(UploadProgress::default().follow(Full::default()))?;
-    let (response, _sender) =
+    let request = Request::get(path).body(UploadProgress::default().follow(Full::default()))?;
+    let response =
         connections
             .send(request, Sharing::Pooled)
             .await

@@ -12,7 +12,6 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use crate::call_error::CallError;
-use crate::connection::Sender;
 
 /// The longest accepted frame. An event holds at most as much data as a `GetRecords` response.
 const FRAME_BYTES_MAX: u32 = 32 << 20;
@@ -36,8 +35,6 @@ pub struct Subscription {
     announced: Option<usize>,
     decoder: FrameDecoder,
     codec: Codec,
-    /// Kept because dropping it closes the connection.
-    _connection: Sender,
 }
 
 /// The next step of a subscription.
@@ -68,7 +65,7 @@ struct Exception {
 }
 
 impl Subscription {
-    pub fn new(body: Incoming, connection: Sender, codec: Codec) -> Self {
+    pub fn new(body: Incoming, codec: Codec) -> Self {
         let decoder = FrameDecoder::new(FRAME_BYTES_MAX);
         Self {
             body,
@@ -76,7 +73,6 @@ impl Subscription {
             announced: None,
             decoder,
             codec,
-            _connection: connection,
         }
     }
 

@@ -8,7 +8,6 @@ mod cluster;
 mod logs;
 mod objects;
 mod server;
-mod tar;
 
 use std::ffi::OsString;
 use std::fs::File;

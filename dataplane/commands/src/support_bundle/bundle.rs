@@ -10,7 +10,7 @@ use flate2::write::GzEncoder;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
-use super::{logs, objects, tar};
+use super::{logs, objects};
 
 /// The most that one source may return.
 pub(super) const FILE_BYTES_MAX: usize = 128 << 20;
@@ -20,7 +20,7 @@ const TOTAL_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// An archive. Only a failure to write it is an error: a source that fails becomes a gap.
 pub(super) struct Bundle {
-    archive: GzEncoder<File>,
+    archive: tar::Builder<GzEncoder<File>>,
     /// What is missing and why, one line for each.
     gaps: Vec<String>,
     deadline: Instant,
@@ -30,7 +30,10 @@ impl Bundle {
     /// Fails if the file exists.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         Ok(Self {
-            archive: GzEncoder::new(File::create_new(path)?, Compression::default()),
+            archive: tar::Builder::new(GzEncoder::new(
+                File::create_new(path)?,
+                Compression::default(),
+            )),
             gaps: Vec::new(),
             deadline: Instant::now() + TOTAL_TIMEOUT,
         })
@@ -63,7 +66,14 @@ impl Bundle {
     /// Adds `content` as it is.
     pub(super) fn add(&mut self, name: &str, content: &[u8]) -> io::Result<()> {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        tar::append(&mut self.archive, name, content, now.as_secs())
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        header.set_mode(0o600);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_mtime(now.as_secs());
+        self.archive
+            .append_data(&mut header, format!("anabranch-support/{name}"), content)
     }
 
     /// Adds the redacted value of `step`, and returns it.
@@ -113,8 +123,7 @@ impl Bundle {
             list.push('\n');
         }
         self.add("not-collected.txt", list.as_bytes())?;
-        tar::finish(&mut self.archive)?;
-        self.archive.finish()?.sync_all()?;
+        self.archive.into_inner()?.finish()?.sync_all()?;
         Ok(self.gaps)
     }
 }

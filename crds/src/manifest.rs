@@ -50,9 +50,8 @@ pub struct Manifests {
     pub pipe_objects: Vec<Pipe>,
     /// The entries of each Secret, by its name, and of each `ConfigMap` that a stream names, by [`RecordFormat::config_map_key`].
     pub secrets: Secrets,
-    /// The documents of all kinds as JSON, in their order. The items of a list count as documents. A document that JSON
-    /// would change has only its location, and the reason is among the warnings.
-    pub documents: Vec<Result<Value, DocumentLocation>>,
+    /// The documents of all kinds as JSON, in their order. The items of a list count as documents.
+    pub documents: Vec<Value>,
     /// Documents of other kinds, for the caller to report.
     pub skipped: Vec<SkippedDocument>,
     /// Entries of the directory that are not read and not hidden, for the caller to report.
@@ -107,15 +106,7 @@ pub enum ManifestError {
         /// Error of the operating system.
         source: io::Error,
     },
-    /// A file is too deep or too large.
-    #[error("{}: {reason}", path.display())]
-    Limit {
-        /// Path of the file.
-        path: PathBuf,
-        /// The limit, with the line.
-        reason: YamlError,
-    },
-    /// A document is not valid YAML, or a field has the wrong type.
+    /// A document is not valid YAML or too large, or a field has the wrong type.
     #[error("{location}: {reason}")]
     Document {
         /// Location of the document.
@@ -272,7 +263,7 @@ struct Definition {
 
 /// An item of a list that is read after all YAML files.
 struct DeferredItem {
-    item: serde_yaml::Value,
+    item: Value,
     location: DocumentLocation,
 }
 
@@ -352,61 +343,52 @@ impl Reader {
         self.read(file, &text)
     }
 
-    fn read_item(
-        &mut self,
-        item: serde_yaml::Value,
-        location: DocumentLocation,
-    ) -> Result<(), ManifestError> {
+    fn read_item(&mut self, item: Value, location: DocumentLocation) -> Result<(), ManifestError> {
         if self.mode == Mode::DeferItems {
             self.deferred.push(DeferredItem { item, location });
             return Ok(());
         }
-        let read = self.read_document(Document::part(item), location);
+        let read = self.read_document(&Document::part(item), location);
         read.or_else(|error| self.tolerate(error))
     }
 
     fn read(&mut self, file: &Path, text: &str) -> Result<(), ManifestError> {
-        let yaml = Yaml::new(text).map_err(|reason| ManifestError::Limit {
-            path: file.to_owned(),
-            reason,
-        })?;
+        let location = |document| DocumentLocation {
+            file: file.to_owned(),
+            document,
+            item: None,
+        };
+        let documents = (1..).zip(Yaml::documents(text)).map(|(number, document)| {
+            document.map_err(|error| ManifestError::Document {
+                location: location(number),
+                // The kind is not known yet, so the document may be a Secret.
+                reason: error.redacted(),
+            })
+        });
+        let documents = documents.collect::<Result<Vec<_>, _>>()?;
         if let Some(line) = first_ambiguous_line(text) {
             self.manifests.warnings.push(format!(
                 "{}: line {line} has a word that is text here, but a boolean or a number for kubectl: put it in quotes",
                 file.display()
             ));
         }
-        for (number, document) in (1..).zip(yaml.documents()) {
-            let location = DocumentLocation {
-                file: file.to_owned(),
-                document: number,
-                item: None,
-            };
-            match document {
-                // A failed export leaves an empty file.
-                Ok(_) if text.trim().is_empty() => {
-                    let kind = String::new();
-                    self.manifests
-                        .skipped
-                        .push(SkippedDocument { location, kind });
-                }
-                Ok(document) => {
-                    let read = self.read_document(document, location);
-                    read.or_else(|error| self.tolerate(error))?;
-                }
-                Err(error) => {
-                    // The kind is not known yet, so the document may be a Secret.
-                    let reason = error.redacted();
-                    return Err(ManifestError::Document { location, reason });
-                }
-            }
+        // A failed export leaves an empty file.
+        if text.trim().is_empty() {
+            self.manifests.skipped.push(SkippedDocument {
+                location: location(1),
+                kind: String::new(),
+            });
+        }
+        for (number, document) in (1..).zip(&documents) {
+            let read = self.read_document(document, location(number));
+            read.or_else(|error| self.tolerate(error))?;
         }
         Ok(())
     }
 
     fn read_document(
         &mut self,
-        document: Document<'_>,
+        document: &Document<'_>,
         location: DocumentLocation,
     ) -> Result<(), ManifestError> {
         if document.is_empty() {
@@ -414,11 +396,11 @@ impl Reader {
         }
         // A `.json` file, and a list of another kind, may contain any data.
         let may_be_data = location.item.is_some() || has_extension(&location.file, &["json"]);
-        if !document.value().is_mapping() && !may_be_data {
+        if !document.value().is_object() && !may_be_data {
             return Err(ManifestError::NoObject { location });
         }
-        let kind = text_of(&document, "kind");
-        let items = document.value()["items"].as_sequence();
+        let kind = text_of(document, "kind");
+        let items = document.value()["items"].as_array();
         if let Some(items) = items.filter(|_| kind.ends_with("List")) {
             for (number, item) in (1..).zip(items) {
                 let location = DocumentLocation {
@@ -430,20 +412,13 @@ impl Reader {
             return Ok(());
         }
 
-        // This is no error of the reader: a field for text keeps `.inf` as it is written.
-        let written = document.to_json().map_err(|reason| {
-            self.manifests
-                .warnings
-                .push(format!("{location}: {reason}"));
-            location.clone()
-        });
         if kind == DataStream::kind(&()) || kind == Pipe::kind(&()) {
-            let sizes = written.iter().flat_map(ambiguous_sizes);
+            let sizes = ambiguous_sizes(document.value()).into_iter();
             let warnings = sizes.map(|size| format!("{location}: {size}"));
             self.manifests.warnings.extend(warnings);
         }
         let parsed = self.read_object(document, kind, location)?;
-        let json = written.map(|written| parsed.unwrap_or(written));
+        let json = parsed.unwrap_or_else(|| document.value().clone());
         self.manifests.documents.push(json);
         Ok(())
     }
@@ -451,7 +426,7 @@ impl Reader {
     /// Returns the parsed object as JSON, if that takes the place of the written one in [`Manifests::documents`].
     fn read_object(
         &mut self,
-        document: Document<'_>,
+        document: &Document<'_>,
         kind: String,
         location: DocumentLocation,
     ) -> Result<Option<Value>, ManifestError> {
@@ -476,7 +451,7 @@ impl Reader {
             self.manifests.streams.push(stream);
             // In a cluster, a default that is written out asks for more than one that is left out.
             Ok(None)
-        } else if kind == Queue::kind(&()) && !is_foreign(&document) {
+        } else if kind == Queue::kind(&()) && !is_foreign(document) {
             let object: Queue = parse(document, location.clone(), &mut self.schemas)?;
             object.check_policy().map_err(invalid)?;
             let queue = DesiredQueue::of(&object).map_err(invalid)?;
@@ -586,14 +561,14 @@ fn is_foreign(document: &Document<'_>) -> bool {
 
 /// Parses an object of a kind of Anabranch.
 fn parse<K>(
-    document: Document<'_>,
+    document: &Document<'_>,
     location: DocumentLocation,
     schemas: &mut Schemas,
 ) -> Result<K, ManifestError>
 where
     K: Resource<DynamicType = ()> + CustomResourceExt + DeserializeOwned,
 {
-    let found = text_of(&document, "apiVersion");
+    let found = text_of(document, "apiVersion");
     if found != K::api_version(&()) {
         return Err(ManifestError::ApiVersion { location, found });
     }
@@ -630,17 +605,15 @@ fn schema_of<K: CustomResourceExt>() -> Option<Value> {
     to_json(&schema)
 }
 
-fn unknown_field_of<K>(raw: &serde_yaml::Value, schemas: &mut Schemas) -> Option<UnknownField>
+fn unknown_field_of<K>(value: &Value, schemas: &mut Schemas) -> Option<UnknownField>
 where
     K: Resource<DynamicType = ()> + CustomResourceExt,
 {
-    // A document that is not JSON, such as one with a key that is not a string, fails in typed deserialization.
-    let value = to_json(raw)?;
     let schema = schemas
         .entry(K::kind(&()).into_owned())
         .or_insert_with(schema_of::<K>)
         .as_ref()?;
-    let Value::Object(fields) = &value else {
+    let Value::Object(fields) = value else {
         return None;
     };
     let of_spec = fields

@@ -45,11 +45,11 @@ fn errors_name_the_file_the_document_the_field_and_the_correction() {
         ),
         (
             stream("  shards: four"),
-            "streams.yaml, document 1: spec.shards: invalid type: string \"four\", expected a whole number from 0 to 4294967295 at line 5 column 11",
+            "streams.yaml, document 1: spec.shards: expected a whole number from 0 to 4294967295 at line 5 column 11",
         ),
         (
             stream("  mode: Ondemand"),
-            "streams.yaml, document 1: spec.mode: unknown value `Ondemand`, expected `Provisioned` or `OnDemand` \
+            "streams.yaml, document 1: spec.mode: unknown value `Ondemand`, expected one of Provisioned, OnDemand \
              at line 5 column 9",
         ),
         (
@@ -80,23 +80,16 @@ fn errors_name_the_file_the_document_the_field_and_the_correction() {
 }
 
 #[test]
-fn a_document_that_json_would_change_defines_its_stream_but_is_not_passed_on() {
-    for (spec, name, field) in [
-        ("  streamName: .inf", ".inf", "spec.streamName"),
-        ("  tags: {1.10: a}", "orders", "spec.tags"),
-        ("  tags: {~: a}", "orders", "spec.tags"),
-    ] {
-        let manifests = read(&stream(spec)).expect(spec);
-        assert_eq!(manifests.streams[0].stream_name, name);
-        assert!(matches!(manifests.documents[..], [Err(_)]), "{spec}");
-        let beginning = format!("streams.yaml, document 1: {field}: ");
-        assert!(manifests.warnings[0].starts_with(&beginning), "{spec}");
-    }
+fn keys_and_numbers_that_json_lacks_are_passed_on_as_text() {
+    let manifests = read(&stream("  streamName: .inf\n  tags: {1.10: a, ~: b}")).expect("readable");
+    assert_eq!(manifests.streams[0].stream_name, ".inf");
+    let spec = serde_json::json!({ "streamName": ".inf", "tags": { "1.10": "a", "~": "b" } });
+    assert_eq!(manifests.documents[0]["spec"], spec);
 }
 
 #[test]
 fn invalid_yaml_is_refused_with_its_line() {
-    let error = read("kind: [").expect_err("not YAML");
+    let error = read("\nkind: [").expect_err("not YAML");
     assert!(error.starts_with("streams.yaml, document 1: "), "{error}");
     assert!(error.contains("line 2"), "{error}");
 }
@@ -193,7 +186,7 @@ fn an_invalid_item_or_other_file_neither_stops_nor_replaces_a_yaml_document() {
     let expected = read(&yaml).expect("readable");
     let files: [(&str, Vec<u8>, &str); 12] = [
         ("a.json", "{\"a\": ".into(), "document 1"),
-        ("a.json", b"\"M\xfcller\"".into(), "not valid UTF-8"),
+        ("a.json", b"\"M\xfcller\"".into(), "not text in UTF-8"),
         (
             "a.json",
             ["[", "]"].map(|it| it.repeat(200)).concat().into(),

@@ -24,13 +24,17 @@ impl ObjectParser {
     where
         K: Resource<DynamicType = ()> + CustomResourceExt + DeserializeOwned,
     {
-        parse(document(manifest)?, nowhere(), &mut self.reader.schemas)
-            .map_err(|error| without_location(&error.to_string()))
+        parse(
+            &Document::part(manifest.clone()),
+            nowhere(),
+            &mut self.reader.schemas,
+        )
+        .map_err(|error| without_location(&error.to_string()))
     }
 
     /// Adds a Secret to those of [`Self::into_secrets`]. The error quotes no value.
     pub fn add_secret(&mut self, manifest: &Value) -> Result<(), String> {
-        let secret: Secret = document(manifest)?
+        let secret: Secret = Document::part(manifest.clone())
             .parse()
             .map_err(|error| YamlError::redacted(error).to_string())?;
         self.reader
@@ -40,7 +44,7 @@ impl ObjectParser {
 
     /// Adds a `ConfigMap` to the result of [`Self::into_secrets`], with the key [`RecordFormat::config_map_key`].
     pub fn add_config_map(&mut self, manifest: &Value) -> Result<(), String> {
-        let parsed = document(manifest)?.parse();
+        let parsed = Document::part(manifest.clone()).parse();
         let object: ConfigMap = parsed.map_err(|error| error.to_string())?;
         let key = RecordFormat::config_map_key(object.metadata.name.as_deref().unwrap_or_default());
         self.reader
@@ -54,12 +58,6 @@ impl ObjectParser {
     pub fn into_secrets(self) -> Secrets {
         self.reader.manifests.secrets
     }
-}
-
-fn document(manifest: &Value) -> Result<Document<'static>, String> {
-    serde_yaml::to_value(manifest)
-        .map(Document::part)
-        .map_err(|error| error.to_string())
 }
 
 fn nowhere() -> DocumentLocation {

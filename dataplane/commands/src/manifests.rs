@@ -5,7 +5,6 @@
 
 mod losses;
 mod owners;
-mod unified_diff;
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +25,6 @@ use clap::Args;
 use serde_json::Value;
 
 use self::owners::Owned;
-use self::unified_diff::unified_diff;
 use crate::admin::{ServerArgs, wait_until_removed};
 use crate::confirmation::Confirmation;
 use crate::documents::{FileArgs, applied_line, title};
@@ -118,14 +116,7 @@ struct Documents {
 impl Documents {
     /// `may_pass` says whether kubectl may get a document that the server does not take.
     fn divide(manifests: &Manifests, may_pass: fn(&Value) -> bool) -> Result<Self, Failure> {
-        let documents = manifests
-            .documents
-            .iter()
-            .cloned()
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|location| {
-                anyhow!("{location} cannot be sent as it is written: see the warning above")
-            })?;
+        let documents = manifests.documents.clone();
         if documents.is_empty() {
             return Err(anyhow!("the files have no manifest").into());
         }
@@ -289,6 +280,13 @@ fn check_namespace(document: &Value) -> anyhow::Result<()> {
             title(document)
         )),
     }
+}
+
+/// One hunk in the format of `diff -u`. A manifest is short, so the hunk has all its lines.
+fn unified_diff(before: &str, after: &str) -> String {
+    let diff = similar::TextDiff::from_lines(before, after);
+    let hunk = diff.unified_diff().context_radius(before.len()).to_string();
+    hunk.trim_end_matches('\n').to_owned()
 }
 
 /// The name of an object in the output, such as `queue/billing`.

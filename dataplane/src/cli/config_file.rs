@@ -7,11 +7,11 @@ use std::path::Path;
 
 use anabranch_client::command::Failure;
 use anabranch_user_files::{Yaml, read_text};
-use serde_yaml::Value;
+use serde_json::Value;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Names and values of the settings in one file, in file order. Values are formatted as on the command line.
+/// Names and values of the settings in one file. Values are formatted as on the command line.
 pub(super) type Settings = Vec<(String, String)>;
 
 /// Reads the settings in `path`. Rejects names that are not in `names`.
@@ -42,7 +42,7 @@ fn argument_id(name: &str) -> String {
 fn parse(text: &str, names: &[String]) -> Result<Settings, String> {
     let map = match Yaml::parse(text).map_err(|error| error.to_string())? {
         Value::Null => return Ok(Vec::new()),
-        Value::Mapping(map) => map,
+        Value::Object(map) => map,
         _ => {
             return Err(
                 "expected a YAML map of settings, such as `listen: 127.0.0.1:4567`".to_owned(),
@@ -54,10 +54,7 @@ fn parse(text: &str, names: &[String]) -> Result<Settings, String> {
         .collect()
 }
 
-fn setting(key: &Value, value: &Value, names: &[String]) -> Result<(String, String), String> {
-    let key = key
-        .as_str()
-        .ok_or_else(|| "the name of a setting must be a string".to_owned())?;
+fn setting(key: &str, value: &Value, names: &[String]) -> Result<(String, String), String> {
     if !names.iter().any(|name| name == key) {
         return Err(match nearest(key, names) {
             Some(name) => format!("unknown setting `{key}`; did you mean `{name}`?"),
@@ -115,8 +112,8 @@ mod tests {
             &names(),
         );
         let expected = [
-            ("listen", "127.0.0.1:1"),
             ("allow-anonymous", "true"),
+            ("listen", "127.0.0.1:1"),
             ("tail-cache-bytes", "1024"),
         ];
         assert_eq!(

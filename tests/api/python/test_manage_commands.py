@@ -249,9 +249,6 @@ def test_an_unclear_name_does_not_stand_for_another_object(server):
         (manifest("DataStream", stream, streamName=2024), "spec.streamName: a name must be text"),
         (manifest("DataStream", stream, streamName=True), "spec.streamName: a name must be text"),
         (manifest("StreamConsumer", "reader", stream=stream, consumerName=7), "spec.consumerName: a name must be text"),
-        (manifest("DataStream", stream, streamName=float("inf")), "spec.streamName: the value is read as a number"),
-        (manifest("StreamConsumer", "reader", stream=stream, consumerName=float("nan")), "is read as a number"),
-        (kept + manifest("DataStream", "tagged", tags={None: "a"}), "spec.tags: a key is not text"),
         (manifest("StreamConsumer", "reader", stream=2024), "spec.stream: a name must be text"),
         (manifest("StreamConsumer", "reader", stream=stream, consumername="other"), "consumername"),
     ]:

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_user_files::{Document, Yaml, YamlError};
+use anabranch_user_files::{Yaml, YamlError};
 use anabranch_wire::{ApiError, ErrorKind};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
@@ -44,19 +44,14 @@ pub(crate) async fn read(
 fn to_json(body: &[u8]) -> Result<Bytes, ApiError> {
     let text: String =
         serde_json::from_slice(body).map_err(|_| invalid("Send the YAML as a JSON string."))?;
-    let not_yaml = |error: YamlError| invalid(format!("The manifest is not valid YAML: {error}"));
-    let yaml = Yaml::new(&text).map_err(not_yaml)?;
-    if yaml.value_count() > VALUES_MAX {
-        return Err(too_large(&format!("{VALUES_MAX} values")));
-    }
-    let documents: Result<Vec<Value>, YamlError> = yaml
-        .documents()
-        .filter(|document| !document.as_ref().is_ok_and(Document::is_empty))
-        .map(|document| document?.to_json())
-        .collect();
-    Ok(Value::Array(documents.map_err(not_yaml)?)
-        .to_string()
-        .into())
+    let documents = Yaml::with_values_max(&text, VALUES_MAX).map(|document| match document {
+        Ok(document) => Ok(document.value().clone()),
+        Err(YamlError::TooLarge { .. }) => Err(too_large(&format!("{VALUES_MAX} values"))),
+        Err(error) => Err(invalid(format!("The manifest is not valid YAML: {error}"))),
+    });
+    let mut documents: Vec<Value> = documents.collect::<Result<_, _>>()?;
+    documents.retain(|document| !document.is_null());
+    Ok(Value::Array(documents).to_string().into())
 }
 
 fn too_large(limit: &str) -> ApiError {

@@ -95,7 +95,7 @@ pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         ));
     }
     // Scripts rely on this command to leave streams alone. A manifest could shorten their retention.
-    for document in manifests.documents.iter().flatten() {
+    for document in &manifests.documents {
         if document["kind"] != "Pipe" && document["kind"] != "Secret" {
             print_message(&format!(
                 "warning: {} skipped: not a Pipe or a Secret. `anabranch apply -f` takes every kind",

@@ -1,16 +1,13 @@
 //! Reads the files that users write: manifests, credentials, settings, encryption keys and PEM files. The module [`tls`] builds the
 //! configuration of outgoing connections from the certificate authorities in such files.
 //!
-//! Invariants: the editor that saved a file does not change its meaning. Size, depth and the expansion of aliases are checked
-//! before a value is built. A file is read whole or rejected, never cut off.
+//! Invariants: the editor that saved a file does not change its meaning. Size, depth and the expansion of aliases are
+//! limited. A file is read whole or rejected, never cut off.
 
-mod exact_json;
-mod json;
 mod limits;
 mod plain_words;
 mod portable_yaml;
 mod position;
-mod scan;
 mod text;
 pub mod tls;
 mod units;

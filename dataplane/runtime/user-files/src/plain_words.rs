@@ -1,13 +1,12 @@
 //! Rewrites the errors of `serde`, which name types of Rust, for the people who write files.
 
 /// How `serde` begins to describe a value that it has found, and the replacement.
-const FOUND: [(&str, &str); 7] = [
+const FOUND: [(&str, &str); 6] = [
     ("invalid type: sequence", "invalid type: list"),
     ("invalid type: map", "invalid type: object"),
     ("invalid type: unit value", "invalid type: empty value"),
     ("invalid type: Option value", "invalid type: empty value"),
     ("invalid type: floating point", "invalid type: number"),
-    ("invalid type: enum", "invalid type: tagged value"),
     ("unknown variant", "unknown value"),
 ];
 const EXPECTED: &str = ", expected ";
@@ -29,18 +28,18 @@ pub fn in_plain_words(error: &str) -> String {
     format!("{found}{EXPECTED}{}{line}", plain_kind(kind))
 }
 
-fn plain_kind(kind: &str) -> &str {
+pub(crate) fn plain_kind(kind: &str) -> &str {
     match kind {
         "u8" => "a whole number from 0 to 255",
         "u16" => "a whole number from 0 to 65535",
         "u32" => "a whole number from 0 to 4294967295",
         "u64" | "u128" | "usize" => "a whole number of at least 0",
         "i8" | "i16" | "i32" | "i64" | "i128" | "isize" => "a whole number",
-        "f32" | "f64" => "a number",
-        "a boolean" => "true or false",
-        "a sequence" => "a list",
-        "a map" => "an object",
-        "a YAML tag starting with '!'" | "string or map" | "variant identifier" => "a string",
+        "f32" | "f64" | "floating point" => "a number",
+        "a boolean" | "boolean" => "true or false",
+        "a sequence" | "sequence start" => "a list",
+        "a map" | "mapping start" => "an object",
+        "scalar" | "string scalar" | "string or map" | "variant identifier" => "a string",
         _ if kind.starts_with("struct ") => "an object",
         _ if kind.starts_with("enum ") => "a string",
         // The types of Kubernetes give only their name, such as `ObjectMeta`.

@@ -2,12 +2,12 @@
 //!
 //! Without quotes, YAML 1.1 takes `NO` for a boolean, `1_000` for a number and `<<` for a merge key.
 
-use granit_parser::{Event, Parser, ScalarStyle};
+use serde::{Serialize, Serializer};
 use serde_json::Value;
+use serde_saphyr::DoubleQuoted;
+use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
 use crate::YamlError;
-use crate::json::needs_escape;
-use crate::scan::MERGE_KEY;
 
 /// The booleans that only YAML 1.1 has.
 const BOOLEANS: [&str; 16] = [
@@ -17,60 +17,27 @@ const BOOLEANS: [&str; 16] = [
 
 /// Writes one document that both versions of YAML read as `value`.
 pub fn write_yaml(value: &Value) -> Result<String, YamlError> {
-    // `serde_yaml` has no option for quotes, but it quotes a text with a control character. So each ambiguous text gets a
-    // suffix with such a character, and the suffix is removed from the output.
-    let content = value.to_string();
-    let mut word = "quoted".to_owned();
-    while content.contains(&word) {
-        word.push('_');
-    }
-    let marked = mark_ambiguous(value, &format!("\0{word}"));
-    Ok(serde_yaml::to_string(&marked)?.replace(&format!("\\0{word}"), ""))
+    let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
+    serde_saphyr::to_string_with_options(&Portable(value), options)
+        .map_err(|error| YamlError::Invalid(error.to_string()))
 }
 
-fn mark_ambiguous(value: &Value, suffix: &str) -> Value {
-    let mark = |text: &str| {
-        if is_ambiguous(text) {
-            format!("{text}{suffix}")
-        } else {
-            text.to_owned()
+struct Portable<'a>(&'a Value);
+
+impl Serialize for Portable<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            // As a block, such a text would depend on the blank lines after it, which tools add and remove.
+            Value::String(text) if text.ends_with("\n\n") || text == "\n" => {
+                DoubleQuoted(text).serialize(serializer)
+            }
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Self)),
+            Value::Object(fields) => {
+                serializer.collect_map(fields.iter().map(|(name, field)| (name, Self(field))))
+            }
+            other => other.serialize(serializer),
         }
-    };
-    match value {
-        Value::String(text) => Value::String(mark(text)),
-        Value::Array(items) => items
-            .iter()
-            .map(|item| mark_ambiguous(item, suffix))
-            .collect(),
-        Value::Object(fields) => fields
-            .iter()
-            .map(|(name, field)| (mark(name), mark_ambiguous(field, suffix)))
-            .collect(),
-        other => other.clone(),
     }
-}
-
-fn is_ambiguous(text: &str) -> bool {
-    BOOLEANS.contains(&text)
-        || [MERGE_KEY, "="].contains(&text)
-        || resembles_number_or_time(text)
-        || text.contains(needs_escape)
-        // As a block, such a text would depend on the blank lines after it, which tools add and remove.
-        || text.ends_with("\n\n")
-        || text == "\n"
-}
-
-/// Parsers differ in the details, so this accepts more than any of them. A number with a unit, such as `7d`, is text for all.
-fn resembles_number_or_time(text: &str) -> bool {
-    let plain = text.replace('_', "").to_ascii_lowercase();
-    let unsigned = plain.trim_start_matches(['+', '-', '.']);
-    let has_base = ["0b", "0o", "0x"]
-        .iter()
-        .any(|base| unsigned.starts_with(base));
-    let is_numeric = |letter: char| letter.is_ascii_digit() || "+-.,: etz".contains(letter);
-    has_base
-        || (unsigned.starts_with(|first: char| first.is_ascii_digit())
-            && unsigned.chars().all(is_numeric))
 }
 
 /// The first line with a word that Anabranch reads as text, and Kubernetes as a boolean or a number.
@@ -82,10 +49,8 @@ pub fn first_ambiguous_line(text: &str) -> Option<usize> {
         };
         let is_number = word.starts_with(|first: char| first.is_ascii_digit())
             && word.replace('_', "").parse::<f64>().is_ok()
-            && matches!(
-                serde_yaml::from_str(&word),
-                Ok(serde_yaml::Value::String(_))
-            );
+            && (word.contains('_')
+                || (word.len() > 1 && word.starts_with('0') && word.parse::<u64>().is_ok()));
         (is_number || BOOLEANS.contains(&&*word)).then(|| span.start.line())
     })
 }
@@ -119,6 +84,16 @@ mod tests {
     }
 
     #[test]
+    fn only_a_text_with_several_lines_is_a_block() {
+        let long = "word ".repeat(40) + "end";
+        let written =
+            write_yaml(&json!({ "a": ["b\nc\n", "d\n\n", long], "e": {}, "f": [{ "g": 1e21 }] }));
+        let expected =
+            format!("a:\n- |\n  b\n  c\n- \"d\\n\\n\"\n- {long}\ne: {{}}\nf:\n- g: 1.0e+21\n");
+        assert_eq!(written, Ok(expected));
+    }
+
+    #[test]
     fn awkward_texts_are_read_back_from_yaml_and_from_json() {
         let parts = [
             "",
@@ -143,7 +118,13 @@ mod tests {
             for second in parts {
                 let text = format!("{first}{second}");
                 let value = json!({ text.as_str(): { "a": [u64::MAX, text] } });
-                for written in [write_yaml(&value).expect("YAML"), value.to_string()] {
+                let yaml = write_yaml(&value).expect("YAML");
+                // YAML 1.1 forbids these, or takes them for line breaks.
+                assert!(
+                    !yaml.contains(['\u{7f}', '\u{85}', '\u{2028}', '\u{feff}', '\u{ffff}']),
+                    "{yaml:?}"
+                );
+                for written in [yaml, value.to_string()] {
                     assert_eq!(
                         Yaml::parse::<Value>(&written).as_ref(),
                         Ok(&value),

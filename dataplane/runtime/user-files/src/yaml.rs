@@ -1,64 +1,76 @@
-//! YAML or JSON with any number of documents, and with merge keys (`<<`).
+//! YAML or JSON with any number of documents.
 
 use std::borrow::Cow;
+use std::cell::Cell;
+use std::fmt::Write as _;
+use std::rc::Rc;
 
-use granit_parser::{Event, Parser, ScalarStyle};
-use serde::Deserialize as _;
-use serde::de::DeserializeOwned;
-use serde_yaml::{Deserializer, Value};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
+use serde_saphyr::{NonFiniteFloatPolicy, Options};
 
-use crate::scan::{MERGE_KEY, Scanned, scan};
-use crate::{YamlError, exact_json, json};
+use crate::YamlError;
+use crate::limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX};
 
-/// Before a number, a boolean or null, this prefix makes it text that needs no quotes. A `Value` then keeps its spelling.
-const AS_WRITTEN: &str = "anabranch-as-written-";
-
-/// A text within the limits of depth and size. Has no `Debug`, because it may contain secrets.
+/// Reads the documents of a text, also empty ones. The caller must stop at the first error.
+///
+/// Has no `Debug`, because the text may contain secrets.
 pub struct Yaml<'a> {
-    text: Cow<'a, str>,
-    /// For each `<<`, whether it has no quotes. With them, it is an ordinary key.
-    unquoted: Vec<bool>,
-    values: usize,
+    rest: &'a str,
+    is_json: bool,
+    lines_before: usize,
+    /// Of the documents in `rest`.
+    lengths: std::vec::IntoIter<usize>,
+    /// What these documents may have together.
+    room: Rc<Cell<Size>>,
 }
 
+#[derive(Clone, Copy)]
+struct Size {
+    values: usize,
+    text_bytes: usize,
+}
+
+const SIZE_MAX: Size = Size {
+    values: VALUES_MAX,
+    text_bytes: TEXT_BYTES_MAX,
+};
+
 impl<'a> Yaml<'a> {
-    /// Checks the limits.
-    pub fn new(text: &'a str) -> Result<Self, YamlError> {
-        let text = json::to_yaml(text).map_or(Cow::Borrowed(text), Cow::Owned);
-        let Scanned { unquoted, values } = scan(&text)?;
-        Ok(Self {
-            text,
-            unquoted,
-            values,
-        })
+    pub fn documents(text: &'a str) -> Self {
+        Self::with_values_max(text, VALUES_MAX)
     }
 
-    /// The number of keys, scalars, lists, maps and anchors, with aliases expanded.
-    pub fn value_count(&self) -> usize {
-        self.values
+    /// With a lower limit for the keys, scalars, lists and maps than a file has.
+    pub fn with_values_max(text: &'a str, values: usize) -> Self {
+        let mut start = 0;
+        let of_json = json_ends(text);
+        let is_json = of_json.is_some();
+        let ends = of_json
+            .unwrap_or_else(|| yaml_ends(text))
+            .into_iter()
+            .chain([text.len()]);
+        let lengths: Vec<usize> = ends
+            .map(|end| end - std::mem::replace(&mut start, end))
+            .collect();
+        Self {
+            rest: text,
+            is_json,
+            lines_before: 0,
+            lengths: lengths.into_iter(),
+            room: Rc::new(Cell::new(Size { values, ..SIZE_MAX })),
+        }
     }
 
     /// Parses a text that has one document, besides empty ones.
     pub fn parse<T: DeserializeOwned>(text: &'a str) -> Result<T, YamlError> {
-        let yaml = Self::new(text)?;
-        let mut documents = yaml
-            .documents()
-            .filter(|document| !document.as_ref().is_ok_and(Document::is_empty));
-        let Some(first) = documents.next() else {
-            return Ok(serde_yaml::from_str("")?);
-        };
-        let first = match first {
-            Ok(first) => first,
-            // A `Value` cannot hold an integer of 20 digits, which a field for text accepts.
-            Err(_) if !yaml.unquoted.contains(&true) => {
-                return serde_yaml::from_str(&yaml.text)
-                    .map_err(|error| YamlError::in_text(&error, text));
-            }
-            Err(error) => return Err(error),
-        };
+        let mut documents =
+            Self::documents(text).filter(|it| !it.as_ref().is_ok_and(Document::is_empty));
+        let first = documents.next().transpose()?;
         match documents.next().transpose()? {
             Some(_) => Err(YamlError::SeveralDocuments),
-            None => first.parse(),
+            None => first.unwrap_or_else(|| Document::part(Value::Null)).parse(),
         }
     }
 
@@ -67,190 +79,173 @@ impl<'a> Yaml<'a> {
         let mut events = Parser::new_from_str(text).map_while(Result::ok);
         events.any(|(event, _)| matches!(event, Event::Alias(_)))
     }
-
-    /// All documents, also empty ones. The caller must stop at the first error.
-    pub fn documents(&self) -> impl Iterator<Item = Result<Document<'_>, YamlError>> {
-        // A `Deserializer` is used up by the value, and only it knows the lines. So the text is parsed twice.
-        let pairs = Deserializer::from_str(&self.text).zip(Deserializer::from_str(&self.text));
-        let mut unquoted = self.unquoted.iter().copied();
-        pairs.enumerate().map(move |(index, (first, second))| {
-            let mut value = Value::deserialize(first)
-                .map_err(|error| YamlError::in_text(&error, &self.text))?;
-            let source = (!merge(&mut value, &mut unquoted)).then_some(second);
-            Ok(Document {
-                value,
-                source,
-                place: Some(Place { file: self, index }),
-            })
-        })
-    }
 }
 
-/// The file of a document, and its position there.
-#[derive(Clone, Copy)]
-struct Place<'a> {
-    file: &'a Yaml<'a>,
-    index: usize,
-}
+impl<'a> Iterator for Yaml<'a> {
+    type Item = Result<Document<'a>, YamlError>;
 
-impl Place<'_> {
-    /// The text of the document with its merge keys resolved, and each scalar as it is written. In a `Value`, `1.10` is `1.1`.
-    fn merged_text(self) -> Option<String> {
-        let marked = Yaml {
-            text: mark_scalars(&self.file.text)?.into(),
-            unquoted: self.file.unquoted.clone(),
-            values: self.file.values,
+    fn next(&mut self) -> Option<Self::Item> {
+        let (text, rest) = self.rest.split_at(self.lengths.next()?);
+        let source = Source {
+            text: if self.is_json {
+                escaped(text).into()
+            } else {
+                text.into()
+            },
+            lines_before: self.lines_before,
         };
-        let document = marked.documents().nth(self.index)?.ok()?;
-        let text = serde_yaml::to_string(&document.value).ok()?;
-        Some(text.replace(AS_WRITTEN, ""))
+        self.rest = rest;
+        self.lines_before += text.matches('\n').count();
+        if let Some(line) = first_long_integer(&source.text) {
+            let line = source.lines_before + line;
+            let reason =
+                format!("the number at line {line} has more than 64 bits: put it in quotes");
+            return Some(Err(YamlError::Invalid(reason)));
+        }
+        let room = Rc::clone(&self.room);
+        let options = options(room.get()).with_budget_report(move |used| {
+            let Size { values, text_bytes } = room.get();
+            room.set(Size {
+                values: values.saturating_sub(used.nodes),
+                text_bytes: text_bytes.saturating_sub(used.total_scalar_bytes),
+            });
+        });
+        Some(
+            match serde_saphyr::from_str_with_options(&source.text, options) {
+                Ok(value) => Ok(Document {
+                    value,
+                    source: Some(source),
+                }),
+                Err(error) => Err(YamlError::of(&error, None, &source)),
+            },
+        )
     }
+}
+
+/// Where each document ends, in bytes. One with invalid syntax has no end.
+fn yaml_ends(text: &str) -> Vec<usize> {
+    let events = Parser::new_from_str(text).map_while(Result::ok);
+    let ends = events.filter(|(event, _)| matches!(event, Event::DocumentEnd));
+    ends.filter_map(|(_, span)| Some(span.byte_range()?.end))
+        .collect()
+}
+
+/// As for kubectl, values of JSON need no `---` between them. `None` if `text` is not JSON.
+fn json_ends(text: &str) -> Option<Vec<usize>> {
+    text.trim_start().strip_prefix(['{', '['])?;
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    std::iter::from_fn(|| Some(values.next()?.ok().map(|_| values.byte_offset()))).collect()
+}
+
+/// The line of an integer that a [`Value`] would round.
+fn first_long_integer(text: &str) -> Option<usize> {
+    let mut events = Parser::new_from_str(text).map_while(Result::ok);
+    events.find_map(|(event, span)| {
+        let Event::Scalar(word, ScalarStyle::Plain, _, None) = event else {
+            return None;
+        };
+        let digits = word.strip_prefix(['-', '+']).unwrap_or(&word);
+        let is_integer = digits.starts_with(|first| first != '0')
+            && digits.bytes().all(|it| it.is_ascii_digit());
+        (is_integer && word.parse::<u64>().is_err() && word.parse::<i64>().is_err())
+            .then(|| span.start.line())
+    })
+}
+
+/// Escapes the characters that JSON allows in a string, and YAML does not.
+fn escaped(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for letter in json.chars() {
+        match letter {
+            '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}' => {
+                write!(escaped, "\\u{:04x}", u32::from(letter)).expect("a string takes everything");
+            }
+            _ => escaped.push(letter),
+        }
+    }
+    escaped
+}
+
+/// YAML 1.2, in which `NO`, `007` and `1_000` are text. Only the size and the depth are limited.
+fn options(room: Size) -> Options {
+    serde_saphyr::options! {
+        strict_booleans: true,
+        leading_zero_numbers_as_strings: true,
+        underscored_numbers_as_strings: true,
+        null_as_string: true,
+        non_finite_float_policy: NonFiniteFloatPolicy::AsString,
+        // A password that begins with `!` must not become an empty value.
+        reject_unsupported_tags: true,
+        // A snippet of the file could show a secret.
+        with_snippet: false,
+        emit_comments: false,
+        budget: serde_saphyr::budget! {
+            max_depth: DEPTH_MAX,
+            max_nodes: room.values,
+            max_total_scalar_bytes: room.text_bytes,
+            max_aliases: VALUES_MAX,
+            max_anchors: VALUES_MAX,
+            max_merge_keys: VALUES_MAX,
+            enforce_alias_anchor_ratio: false,
+        },
+    }
+}
+
+/// The text of one document.
+pub(crate) struct Source<'a> {
+    pub(crate) text: Cow<'a, str>,
+    pub(crate) lines_before: usize,
 }
 
 /// One document of a file, or a part of one.
 pub struct Document<'a> {
     value: Value,
-    /// `None` if the text does not have the value in this form, for example because of merge keys.
-    source: Option<Deserializer<'a>>,
     /// `None` for a part.
-    place: Option<Place<'a>>,
+    source: Option<Source<'a>>,
 }
 
 impl Document<'_> {
-    /// A part of another document. Its errors name a field, but no line.
+    /// A part of another document. Its errors name a field, but no line, and a field for text accepts no number.
     pub fn part(value: Value) -> Self {
         Self {
             value,
             source: None,
-            place: None,
         }
     }
 
-    /// The content, with merge keys resolved.
+    /// The content, with aliases and merge keys resolved.
     pub fn value(&self) -> &Value {
         &self.value
-    }
-
-    /// The content as JSON. Fails for a key or a value that JSON lacks, such as `.inf`.
-    pub fn to_json(&self) -> Result<serde_json::Value, YamlError> {
-        exact_json::convert(&self.value)
     }
 
     pub fn is_empty(&self) -> bool {
         self.value.is_null()
     }
 
-    pub fn parse<T: DeserializeOwned>(self) -> Result<T, YamlError> {
-        if let Some((source, place)) = self.source.zip(self.place) {
-            return T::deserialize(source)
-                .map_err(|error| YamlError::in_text(&error, &place.file.text));
-        }
-        // Parsing from text has two advantages over parsing a `Value`: an error names its field, and a field for text accepts a
-        // number.
-        let text = serde_yaml::to_string(&self.value)?;
-        serde_yaml::from_value(self.value).or_else(|error| {
-            let written = self.place.and_then(Place::merged_text);
-            match serde_yaml::from_str(written.as_deref().unwrap_or(&text)) {
-                Ok(parsed) if written.is_some() => Ok(parsed),
-                Ok(_) => Err(YamlError::Invalid(format!(
-                    "{error}: put the value in quotes"
-                ))),
-                Err(error) => Err(YamlError::Invalid(without_line(&error))),
-            }
-        })
+    /// A field for text gets a number as it is written, such as `1.10`.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, YamlError> {
+        let Some(source) = &self.source else {
+            return serde_path_to_error::deserialize(&self.value)
+                .map_err(|error| YamlError::of_part(&error));
+        };
+        let mut field = None;
+        serde_saphyr::with_deserializer_from_str_with_options(
+            &source.text,
+            options(SIZE_MAX),
+            |yaml| {
+                serde_path_to_error::deserialize(yaml).map_err(|error| {
+                    field = Some(error.path().clone());
+                    error.into_inner()
+                })
+            },
+        )
+        .map_err(|error| YamlError::of(&error, field.as_ref(), source))
     }
-}
-
-/// Puts [`AS_WRITTEN`] before each number, boolean and null. `None` if the text has the prefix already, or is invalid.
-fn mark_scalars(text: &str) -> Option<String> {
-    if text.contains(AS_WRITTEN) {
-        return None;
-    }
-    let mut marked = String::new();
-    let mut copied = 0;
-    for event in Parser::new_from_str(text) {
-        // An omitted value is a null that has no text.
-        if let (Event::Scalar(written, ScalarStyle::Plain, _, None), span) = event.ok()?
-            && !span.is_empty()
-            && span.slice(text) == Some(&*written)
-            && let Ok(Value::Number(_) | Value::Bool(_) | Value::Null) =
-                serde_yaml::from_str(&written)
-        {
-            let start = span.byte_range()?.start;
-            marked.push_str(text.get(copied..start)?);
-            marked.push_str(AS_WRITTEN);
-            copied = start;
-        }
-    }
-    marked.push_str(text.get(copied..)?);
-    Some(marked)
-}
-
-fn without_line(error: &serde_yaml::Error) -> String {
-    let text = error.to_string();
-    let line = error
-        .location()
-        .map(|at| format!(" at line {} column {}", at.line(), at.column()));
-    text.trim_end_matches(&line.unwrap_or_default()).to_owned()
-}
-
-/// Resolves merge keys, and returns whether there were any. `Value::apply_merge` misses those in a map that is merged itself.
-///
-/// Takes one of `unquoted` for each `<<`, in the order of the text.
-fn merge(value: &mut Value, unquoted: &mut impl Iterator<Item = bool>) -> bool {
-    let mut is_changed = false;
-    match value {
-        Value::String(text) if text == MERGE_KEY => _ = unquoted.next(),
-        Value::Tagged(tagged) => is_changed = merge(&mut tagged.value, unquoted),
-        Value::Sequence(items) => {
-            for item in items {
-                is_changed |= merge(item, unquoted);
-            }
-        }
-        Value::Mapping(entries) => {
-            let mut has_merge_key = false;
-            for (key, entry) in entries.iter_mut() {
-                match key {
-                    Value::String(key) if key == MERGE_KEY => {
-                        has_merge_key = unquoted.next().unwrap_or(true) && has_only_maps(entry);
-                    }
-                    Value::String(_) => {}
-                    key => _ = merge(&mut key.clone(), unquoted),
-                }
-                is_changed |= merge(entry, unquoted);
-            }
-            let sources = match has_merge_key
-                .then(|| entries.shift_remove(MERGE_KEY))
-                .flatten()
-            {
-                None => return is_changed,
-                Some(Value::Sequence(sources)) => sources,
-                Some(source) => vec![source],
-            };
-            for source in sources {
-                if let Value::Mapping(source) = source {
-                    for (key, value) in source {
-                        entries.entry(key).or_insert(value);
-                    }
-                }
-            }
-            is_changed = true;
-        }
-        _ => {}
-    }
-    is_changed
-}
-
-/// Before any other value, `<<` is an ordinary key.
-fn has_only_maps(value: &Value) -> bool {
-    let is_map = |value: &Value| matches!(value, Value::Mapping(_));
-    is_map(value) || matches!(value, Value::Sequence(items) if items.iter().all(is_map))
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::fmt::Write as _;
 
     use serde_json::json;
 
@@ -268,29 +263,69 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_key_in_quotes_or_without_a_map_is_an_ordinary_key() {
-        let text = "a: &a {'<<': {x: <<}}\nb: [*a, '<<', {<<: {y: 1}}, *a]\nc: {<<: shift}";
+    fn a_merge_key_in_quotes_is_an_ordinary_key() {
+        let text = "a: &a {'<<': {x: <<}}\nb: [*a, '<<', {<<: {y: 1}}, *a]";
         let a = json!({ "<<": { "x": "<<" } });
-        let expected = json!({ "a": a, "b": [a, "<<", { "y": 1 }, a], "c": { "<<": "shift" } });
-        assert_eq!(parse(text), Ok(expected));
+        assert_eq!(
+            parse(text),
+            Ok(json!({ "a": a, "b": [a, "<<", { "y": 1 }, a] }))
+        );
         assert_eq!(parse(&a.to_string()), Ok(a));
     }
 
     #[test]
-    fn an_error_in_a_merged_document_names_the_field_and_no_wrong_line() {
-        let error = Yaml::parse::<BTreeMap<String, u32>>("# first\n<<: {shards: four}");
-        let expected = "shards: invalid type: string \"four\", expected u32";
-        assert_eq!(error, Err(YamlError::Invalid(expected.to_owned())));
+    fn scalars_have_the_meaning_of_yaml_1_2() {
+        let text = "{1.10: [NO, on, y, 007, -007, 1_000, 12:30, 2026-01-31, .inf, True, ~, 0x10, 0o17, 1e3, 18446744073709551615]}";
+        let texts = [
+            "NO",
+            "on",
+            "y",
+            "007",
+            "-007",
+            "1_000",
+            "12:30",
+            "2026-01-31",
+            ".inf",
+        ]
+        .map(Value::from);
+        let others = [
+            json!(true),
+            json!(null),
+            json!(16),
+            json!(15),
+            json!(1e3),
+            json!(u64::MAX),
+        ];
+        assert_eq!(
+            parse(text),
+            Ok(json!({ "1.10": ([&texts[..], &others].concat()) }))
+        );
+    }
+
+    #[test]
+    fn an_error_names_the_field_and_the_line_in_the_file() {
+        for (text, line) in [
+            ("---\n---\n# first\nshards: four", 4),
+            ("# first\n<<: {shards: four}", 2),
+        ] {
+            let error = Yaml::parse::<BTreeMap<String, u32>>(text).expect_err(text);
+            let expected =
+                format!("shards: expected a whole number from 0 to 4294967295 at line {line} ");
+            assert!(error.to_string().starts_with(&expected), "{error}");
+        }
     }
 
     #[test]
     fn a_number_in_a_field_for_text_stays_as_written_or_is_rejected() {
         let parse = Yaml::parse::<BTreeMap<String, String>>;
         assert_eq!(parse("v: 1.10").expect("text")["v"], "1.10");
-        let long = parse("v: 123456789012345678901").expect("text");
-        assert_eq!(long["v"], "123456789012345678901");
+        let long = parse("v: 123456789012345678901").expect_err("too long");
+        assert!(
+            long.to_string()
+                .ends_with("line 1 has more than 64 bits: put it in quotes")
+        );
         assert_eq!(parse("<<: {v: 5432}").expect("text")["v"], "5432");
-        let part = Document::part(serde_yaml::from_str("v: 1.10").expect("YAML"));
+        let part = Document::part(json!({ "v": 1.10 }));
         let error = part.parse::<BTreeMap<String, String>>();
         let error = error.expect_err("a number").to_string();
         assert!(error.ends_with("put the value in quotes"));
@@ -305,9 +340,8 @@ mod tests {
             tags: BTreeMap<String, String>,
         }
         let text = "<<: {ü: 1.0}\n---\nshards: 0x10\npool:\ntags:\n  <<: {a: &a 1.10, b: True}\n  c: *a\n  d: '2.50'\n  1e3: -0.50";
-        let yaml = Yaml::new(text).expect("small");
-        let second = yaml.documents().nth(1).expect("two documents");
-        let stream: Stream = second.and_then(Document::parse).expect("a stream");
+        let second = Yaml::documents(text).nth(1).expect("two documents");
+        let stream: Stream = second.and_then(|it| it.parse()).expect("a stream");
         assert_eq!(stream.shards, 16);
         assert_eq!(stream.pool, None);
         let tags = json!({ "a": "1.10", "b": "True", "c": "1.10", "d": "2.50", "1e3": "-0.50" });
@@ -317,6 +351,8 @@ mod tests {
     #[test]
     fn only_documents_with_content_count() {
         assert_eq!(parse("---\n---\na: 1\n---\n# end"), Ok(json!({ "a": 1 })));
+        let marked = "%YAML 1.2\n---\n...\n%YAML 1.2\n--- {ü: 1}\n...\n\u{feff}---\n";
+        assert_eq!(parse(marked), Ok(json!({ "ü": 1 })));
         assert_eq!(parse("# nothing"), Ok(json!(null)));
         assert_eq!(parse("a: 1\n---\na: 2"), Err(YamlError::SeveralDocuments));
     }
@@ -325,9 +361,8 @@ mod tests {
     fn json_may_have_tabs_surrogate_pairs_and_several_values() {
         let text =
             "\t{\n\t\"a\":\"\\ud83c\\udf0a \\\\ud83c \\u00fc\\/\"\n}\n{\"a\": 2}{\"a\": 3}\t\n";
-        let yaml = Yaml::new(text).expect("small");
-        let values = yaml.documents().map(|it| it.and_then(Document::parse));
-        let values: Vec<serde_json::Value> = values.collect::<Result<_, _>>().expect("JSON");
+        let values = Yaml::documents(text).map(|it| it.expect("JSON").value);
+        let values: Vec<Value> = values.filter(|value| !value.is_null()).collect();
         let first = json!({ "a": "🌊 \\ud83c ü/" });
         assert_eq!(values, [first, json!({ "a": 2 }), json!({ "a": 3 })]);
     }
@@ -350,14 +385,11 @@ mod tests {
     #[test]
     fn nesting_is_limited() {
         let nested = |depth| format!("a:\n  {}{}", "[".repeat(depth), "]".repeat(depth));
-        assert!(parse(&nested(100)).is_ok());
-        for text in [
-            nested(128),
-            nested(50_000),
-            format!("\n{}a", "- ".repeat(50_000)),
-        ] {
+        assert!(parse(&nested(DEPTH_MAX - 1)).is_ok());
+        for text in [nested(DEPTH_MAX), format!("\n{}a", "- ".repeat(50_000))] {
             assert_eq!(parse(&text), Err(YamlError::TooDeep { line: 2 }));
         }
+        assert!(parse(&nested(50_000)).is_err());
     }
 
     #[test]
@@ -368,22 +400,53 @@ mod tests {
             writeln!(doubling, "a{level}: &a{level} [*a{below}, *a{below}]").expect("in memory");
         }
         let long_text = format!("- &a {}\n{}", "x".repeat(1 << 14), "- *a\n".repeat(2_000));
-        for text in [&doubling, &long_text, "&a [*a]"] {
+        for text in [&doubling, &long_text] {
             assert!(matches!(parse(text), Err(YamlError::TooLarge { .. })));
         }
+        assert!(parse("&a [*a]").is_err());
+    }
+
+    #[test]
+    fn the_documents_of_a_file_share_its_limit() {
+        let text = "--- [&a [1, 2], *a]\n".repeat(2);
+        let read = |values| Yaml::with_values_max(&text, values).try_for_each(|it| it.map(drop));
+        assert_eq!(read(15), Ok(()));
+        assert_eq!(read(13), Err(YamlError::TooLarge { line: 2 }));
     }
 
     #[test]
     fn a_redacted_error_quotes_no_secret() {
-        for secret in [
-            "c2VjcmV0IGtleQ==",
-            "1234567890",
-            "123456789012345678901",
-            "1234567.891",
-        ] {
-            let error = Yaml::parse::<Vec<String>>(secret).expect_err("not a list");
-            assert!(error.to_string().contains(secret), "{error}");
-            assert!(!error.redacted().to_string().contains(secret));
+        #[derive(Debug, serde::Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Key {
+            _list: Option<Vec<String>>,
+            #[serde(default, deserialize_with = "any_list")]
+            _any: (),
+        }
+        fn any_list<'de, D: serde::Deserializer<'de>>(from: D) -> Result<(), D::Error> {
+            let value: Value = serde::Deserialize::deserialize(from)?;
+            <Vec<u8> as serde::Deserialize>::deserialize(value)
+                .map(drop)
+                .map_err(serde::de::Error::custom)
+        }
+        for secret in ["c2VjcmV0IGtleQ==", "1234567890", "1234567.891"] {
+            for form in [
+                "S",
+                "_list: S",
+                "_any: S",
+                "a S: 1",
+                "{a S: 1, a S: 2}",
+                "_list: !S",
+                "_list: *S",
+                "{_list: &a S, _any: *a}",
+            ] {
+                let text = form.replace('S', secret);
+                let whole = Yaml::parse::<Key>(&text);
+                let part = parse(&text).and_then(|value| Document::part(value).parse::<Key>());
+                for error in [whole, part].map(|parsed| parsed.expect_err(&text).redacted()) {
+                    assert!(!error.to_string().contains(secret), "{text}: {error}");
+                }
+            }
         }
     }
 }

@@ -1,7 +1,12 @@
 //! Errors of YAML files, also without the values that they quote.
 
+use serde_path_to_error::Path;
+use serde_saphyr::budget::BudgetBreach;
+use serde_saphyr::{Error, MessageFormatter as _, UserMessageFormatter};
+
 use crate::limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX};
-use crate::plain_words::in_plain_words;
+use crate::plain_words::{in_plain_words, plain_kind};
+use crate::yaml::Source;
 
 /// Why a YAML or JSON text is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,28 +21,75 @@ pub enum YamlError {
     #[error("the file has more than one document: remove the `---` between them")]
     SeveralDocuments,
     /// Invalid syntax, or a value of the wrong type. The text has the field and the line, if they are known.
-    #[error("{}", in_plain_words(.0))]
+    #[error("{0}")]
     Invalid(String),
 }
 
-impl From<serde_yaml::Error> for YamlError {
-    fn from(error: serde_yaml::Error) -> Self {
-        Self::Invalid(error.to_string())
-    }
-}
-
 impl YamlError {
-    /// Adds the probable cause, if it is one that an editor does not show or that comes from copying. The parser notices some
-    /// of them one line later.
-    pub(crate) fn in_text(error: &serde_yaml::Error, text: &str) -> Self {
-        let last = error.location().map_or(1, |at| at.line());
-        let mut lines = (1..)
-            .zip(text.lines())
-            .take(last)
-            .skip(last.saturating_sub(2));
+    pub(crate) fn of(error: &Error, field: Option<&Path>, source: &Source<'_>) -> Self {
+        let at = error.location();
+        let line = at.map_or(1, |at| usize::try_from(at.line()).unwrap_or(usize::MAX));
+        let line = source.lines_before.saturating_add(line);
+        let reason = match error {
+            Error::AliasError { error, .. } => return Self::of(error, field, source),
+            Error::Budget {
+                breach: BudgetBreach::Depth { .. },
+                ..
+            } => return Self::TooDeep { line },
+            Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } => {
+                return Self::TooLarge { line };
+            }
+            Error::InvalidScalar { ty: kind, .. } | Error::Unexpected { expected: kind, .. } => {
+                format!("expected {}", plain_kind(kind))
+            }
+            // The library would quote the next two, which may be a part of a secret.
+            Error::UnsupportedTag { .. } => {
+                "a value that begins with `!` is read as a YAML tag: put it in quotes".to_owned()
+            }
+            Error::DuplicateMappingKey { .. } => "a key is there twice".to_owned(),
+            _ => in_plain_words(&UserMessageFormatter.format_message(error)),
+        };
+        let place = at.map(|at| format!(" at line {line} column {}", at.column()));
+        // The parser notices some causes one line later.
+        let mut near = (source.lines_before + 1..=line)
+            .zip(source.text.lines())
+            .filter(|(number, _)| number + 1 >= line);
         let cause =
-            lines.find_map(|(number, line)| Some(format!("; line {number} {}", cause(line)?)));
-        Self::Invalid(format!("{error}{}", cause.unwrap_or_default()))
+            near.find_map(|(number, text)| Some(format!("; line {number} {}", cause(text)?)));
+        Self::in_field(
+            field,
+            &[reason, place.unwrap_or_default(), cause.unwrap_or_default()].concat(),
+        )
+    }
+
+    pub(crate) fn of_part(error: &serde_path_to_error::Error<serde_json::Error>) -> Self {
+        let reason = in_plain_words(&error.inner().to_string());
+        let needs_quotes = reason.ends_with("expected a string")
+            && ["integer", "number", "boolean"]
+                .iter()
+                .any(|it| reason.starts_with(&format!("invalid type: {it}")));
+        let advice = if needs_quotes {
+            ": put the value in quotes"
+        } else {
+            ""
+        };
+        Self::in_field(Some(error.path()), &format!("{reason}{advice}"))
+    }
+
+    fn in_field(field: Option<&Path>, reason: &str) -> Self {
+        let mut segments: Vec<String> = field
+            .into_iter()
+            .flatten()
+            .map(ToString::to_string)
+            .collect();
+        if reason.starts_with("unknown field") {
+            // Only the reason can be redacted, and it has the name too.
+            segments.pop();
+        }
+        Self::Invalid(match segments.join(".").replace(".[", "[").as_str() {
+            "" => reason.to_owned(),
+            field => format!("{field}: {reason}"),
+        })
     }
 
     /// Removes values that may contain a secret. With a missing quotation mark or line break, the name of a field can contain
@@ -48,10 +100,10 @@ impl YamlError {
             return self;
         };
         let text = redact_value(&text, "unknown field `", "`, expected ");
-        let text = redact_value(&text, "unknown variant `", "`, expected ");
+        let text = redact_value(&text, "unknown value `", "`, expected ");
         let text = redact_value(&text, "string \"", "\", expected ");
         let text = redact_value(&text, "integer `", ", expected ");
-        Self::Invalid(redact_value(&text, "floating point `", "`, expected "))
+        Self::Invalid(redact_value(&text, "number `", "`, expected "))
     }
 }
 

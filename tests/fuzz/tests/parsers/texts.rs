@@ -110,8 +110,7 @@ fn fuzz_yaml_files() {
         ],
         |input| {
             let input = text(input);
-            let yaml = Yaml::new(&input).map_err(|error| error.to_string())?;
-            let mut documents = yaml.documents();
+            let mut documents = Yaml::documents(&input);
             documents.try_for_each(|it| it.map(drop).map_err(|error| error.to_string()))
         },
     );

@@ -158,7 +158,7 @@ fn an_error_names_a_missing_file() {
 #[test]
 fn files_may_have_a_byte_order_mark_and_no_last_line_feed() {
     let saved = |text: &str| format!("\u{feff}{}", text.trim_end().replace('\n', "\r\n"));
-    let files = Files::of((&(saved(ONE.0) + &saved(TWO.0)), &saved(ONE.1)));
+    let files = Files::of((&saved(&[ONE.0, TWO.0].concat()), &saved(ONE.1)));
     assert_eq!(files.source().certificates().expect("PEM").len(), 2);
     files.source().load().expect("the key of the first one");
 }

@@ -71,7 +71,7 @@ impl Change {
 /// later one of its shard.
 pub(crate) fn apply(
     database: &Database,
-    batch: WriteBatch,
+    mut batch: WriteBatch,
     changes: Vec<Change>,
     may_replace: impl Fn(Place) -> bool,
 ) -> Result<u64, StoreError> {
@@ -79,16 +79,10 @@ pub(crate) fn apply(
     if database.newest_runs.read().len() >= NEWEST_RUNS_MAX {
         bytes += store_newest(database)?;
     }
+    add_deletions(&mut batch, database, &changes)?;
+    // Nothing can fail after this write, so a frame is never visible in part.
     let mut newest = database.newest_runs.write();
     bytes += write(database, batch)?;
-    // All that can fail comes first, so that a repetition finds no run from this attempt.
-    for change in &changes {
-        if let Change::Delete(range) = change
-            && !range.is_empty()
-        {
-            bytes += delete_stored(database, range)?;
-        }
-    }
     for change in changes {
         match change {
             Change::Put(place, pointer) => newest.put(place, pointer, &may_replace),
@@ -134,24 +128,33 @@ pub(crate) fn replace_stored(database: &Database, run: &PointerRun) -> Result<u6
     write(database, batch)
 }
 
-/// Reads only the runs at the two ends of `range`, which may have entries outside it.
-fn delete_stored(database: &Database, range: &Range<Place>) -> Result<u64, StoreError> {
-    let [start, end] = [range.start, range.end];
-    let mut batch = WriteBatch::default();
-    batch.delete_range_cf(
-        database.family(Family::Log),
-        key(start.0, start.1),
-        key(end.0, end.1),
-    );
-    for (shard, index) in [start, end].into_iter().filter(|(_, index)| *index > 0) {
+/// Reads only the runs at the two ends of each range, which may have entries outside it.
+fn add_deletions(
+    batch: &mut WriteBatch,
+    database: &Database,
+    changes: &[Change],
+) -> Result<(), StoreError> {
+    let ranges = changes.iter().filter_map(|change| match change {
+        Change::Delete(range) if !range.is_empty() => Some(range),
+        _ => None,
+    });
+    let mut left = NewestRuns::default();
+    let ends = ranges.clone().flat_map(|range| [range.start, range.end]);
+    for (shard, index) in ends.filter(|(_, index)| *index > 0) {
         let entry = (shard, index)..(shard, index.saturating_add(1));
         if let Some(run) = stored_runs(database, entry, Order::Forward).next() {
-            for part in run?.without(range) {
-                put(&mut batch, database, &part);
-            }
+            left.insert(run?, true);
         }
     }
-    write(database, batch)
+    for range in ranges {
+        let [start, end] = [range.start, range.end].map(|(shard, index)| key(shard, index));
+        batch.delete_range_cf(database.family(Family::Log), start, end);
+        left.delete(range);
+    }
+    for run in left.iter() {
+        put(batch, database, &run.pointers);
+    }
+    Ok(())
 }
 
 fn put(batch: &mut WriteBatch, database: &Database, run: &PointerRun) {

@@ -68,7 +68,8 @@ impl NewestRuns {
         runs.take_while(|run| run.places().end > range.start)
     }
 
-    fn insert(&mut self, run: PointerRun, may_replace: bool) {
+    /// Replaces the run that begins with the same entry. No other run may have one of its entries.
+    pub(super) fn insert(&mut self, run: PointerRun, may_replace: bool) {
         let first = run.places().start;
         let pointers = Arc::new(run);
         self.0.insert(

@@ -80,7 +80,12 @@ fn random_changes_give_the_entries_of_a_plain_map() {
             let len = [5, 9_000][random.random_range(0..2)];
             let before = model.clone();
             let mut changes = Vec::new();
-            // A frame can delete entries and write them again.
+            // A frame can delete entries and write them again. Several of its ranges can end in one run.
+            if random.random_bool(0.2) {
+                let near = (one.0, one.1.saturating_sub(9))..(one.0, one.1.saturating_sub(3));
+                model.retain(|place, _| !near.contains(place));
+                changes.push(Change::Delete(near));
+            }
             if random.random_bool(0.3) {
                 let end = if random.random_bool(0.2) {
                     other

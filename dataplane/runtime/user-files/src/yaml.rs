@@ -96,7 +96,7 @@ impl<'a> Iterator for Yaml<'a> {
         };
         self.rest = rest;
         self.lines_before += text.matches('\n').count();
-        if let Some(line) = first_long_integer(&source.text) {
+        if let Some(line) = first_long_number(&source.text) {
             let line = source.lines_before + line;
             let reason =
                 format!("the number at line {line} has more than 64 bits: put it in quotes");
@@ -137,8 +137,8 @@ fn json_ends(text: &str) -> Option<Vec<usize>> {
     std::iter::from_fn(|| Some(values.next()?.ok().map(|_| values.byte_offset()))).collect()
 }
 
-/// The line of an integer that a [`Value`] would round.
-fn first_long_integer(text: &str) -> Option<usize> {
+/// The line of an integer that a [`Value`] would round, or of a word such as `12e4567`, which would become infinite.
+fn first_long_number(text: &str) -> Option<usize> {
     let mut events = Parser::new_from_str(text).map_while(Result::ok);
     events.find_map(|(event, span)| {
         let Event::Scalar(word, ScalarStyle::Plain, _, None) = event else {
@@ -147,8 +147,9 @@ fn first_long_integer(text: &str) -> Option<usize> {
         let digits = word.strip_prefix(['-', '+']).unwrap_or(&word);
         let is_integer = digits.starts_with(|first| first != '0')
             && digits.bytes().all(|it| it.is_ascii_digit());
-        (is_integer && word.parse::<u64>().is_err() && word.parse::<i64>().is_err())
-            .then(|| span.start.line())
+        let is_rounded = is_integer && word.parse::<u64>().is_err() && word.parse::<i64>().is_err();
+        let is_infinite = word.contains(['e', 'E']) && word.parse().is_ok_and(f64::is_infinite);
+        (is_rounded || is_infinite).then(|| span.start.line())
     })
 }
 
@@ -299,6 +300,18 @@ mod tests {
         assert_eq!(
             parse(text),
             Ok(json!({ "1.10": ([&texts[..], &others].concat()) }))
+        );
+    }
+
+    #[test]
+    fn no_word_becomes_infinite() {
+        let words = ["inf", "Infinity", "nan", "NaN"];
+        assert_eq!(parse(&format!("[{}]", words.join(", "))), Ok(json!(words)));
+        assert!(
+            parse("commit: 12e4567")
+                .expect_err("too large")
+                .to_string()
+                .ends_with("put it in quotes")
         );
     }
 

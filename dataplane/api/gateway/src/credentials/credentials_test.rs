@@ -74,24 +74,24 @@ fn errors_contain_file_position_and_correction() {
         ),
         (
             "- accessKeyId: A\n".to_owned(),
-            "keys.yaml: .[0]: missing field `secretAccessKey` at line 1 column 3",
+            "keys.yaml: [0]: missing field `secretAccessKey` at line 1",
         ),
         (
             "- accessKeyId: A\n  secretAccessKey: short\n".to_owned(),
-            "keys.yaml: .[0].secretAccessKey: secretAccessKey must have at least 8 characters; `openssl rand -base64 30` \
-             creates a secure one at line 2 column 20",
+            "keys.yaml: [0].secretAccessKey: secretAccessKey must have at least 8 characters; `openssl rand -base64 30` \
+             creates a secure one at line 2",
         ),
         (
             "- accessKeyId: A\n  secretAccessKey: 1234567890\n".to_owned(),
-            "keys.yaml: .[0].secretAccessKey: secretAccessKey must be a string: put it in quotes at line 2 column 20",
+            "keys.yaml: [0].secretAccessKey: secretAccessKey must be a string: put it in quotes at line 2",
         ),
         (
             format!("{key}  accountId: 12345\n  userName: a\n"),
-            "keys.yaml: .[0].accountId: invalid value: string \"12345\", expected an accountId of 12 digits",
+            "keys.yaml: [0].accountId: invalid value: string \"12345\", expected an accountId of 12 digits",
         ),
         (
             format!("{key}  allow:\n    - actions: [PutRecord]\n      streams: ['*']\n"),
-            "keys.yaml: .[0]: allow, rule 1: action 'PutRecord' must be '*' or begin with 'kinesis:'",
+            "keys.yaml: [0]: allow, rule 1: action 'PutRecord' must be '*' or begin with 'kinesis:'",
         ),
         (
             format!("{key}  allow:\n"),
@@ -99,7 +99,7 @@ fn errors_contain_file_position_and_correction() {
         ),
         (
             format!("{key}  allowed: []\n"),
-            "keys.yaml: .[0]: unknown field `allowed`, expected one of `accessKeyId`",
+            "keys.yaml: [0]: unknown field `allowed`, expected one of `accessKeyId`",
         ),
         (
             format!("{key}{key}"),
@@ -111,8 +111,8 @@ fn errors_contain_file_position_and_correction() {
         ),
         (
             "- accessKeyId: A/B\n  secretAccessKey: abcdefgh\n".to_owned(),
-            "keys.yaml: .[0].accessKeyId: invalid value: string \"A/B\", expected an accessKeyId: 1 to 128 letters, \
-             digits or any of _ - . at line 1 column 16",
+            "keys.yaml: [0].accessKeyId: invalid value: string \"A/B\", expected an accessKeyId: 1 to 128 letters, \
+             digits or any of _ - . at line 1",
         ),
         (
             "keys: []\n".to_owned(),

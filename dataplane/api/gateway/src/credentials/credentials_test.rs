@@ -99,7 +99,7 @@ fn errors_contain_file_position_and_correction() {
         ),
         (
             format!("{key}  allowed: []\n"),
-            "keys.yaml: [0]: unknown field `allowed`, expected one of `accessKeyId`",
+            "keys.yaml: [0]: unknown field `allowed`, expected one of accessKeyId",
         ),
         (
             format!("{key}{key}"),
@@ -114,10 +114,7 @@ fn errors_contain_file_position_and_correction() {
             "keys.yaml: [0].accessKeyId: invalid value: string \"A/B\", expected an accessKeyId: 1 to 128 letters, \
              digits or any of _ - . at line 1",
         ),
-        (
-            "keys: []\n".to_owned(),
-            "keys.yaml: invalid type: object, expected a list",
-        ),
+        ("keys: []\n".to_owned(), "keys.yaml: expected a list"),
     ];
     let wrong: Vec<String> = table
         .iter()
@@ -184,7 +181,7 @@ fn errors_about_missing_separators_contain_no_secret() {
     let message = refusal("- accessKeyId: A\n  secretAccessKey \"s3cr3t-text\"  accountId: \"1\"");
     assert!(message.contains("unknown field (not shown"), "{message}");
     assert!(
-        message.contains("expected one of `accessKeyId`") && !message.contains("s3cr3t"),
+        message.contains("expected one of accessKeyId") && !message.contains("s3cr3t"),
         "{message}"
     );
     let message = refusal("- accessKeyId: A\n  secretAccesKey: abcdefgh");

@@ -91,7 +91,7 @@ fn errors_contain_file_position_and_correction() {
         ),
         (
             format!("{key}  allow:\n    - actions: [PutRecord]\n      streams: ['*']\n"),
-            "keys.yaml: [0]: allow, rule 1: action 'PutRecord' must be '*' or begin with 'kinesis:'",
+            "keys.yaml: [0].allow: allow, rule 1: action 'PutRecord' must be '*' or begin with 'kinesis:'",
         ),
         (
             format!("{key}  allow:\n"),

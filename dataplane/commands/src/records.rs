@@ -98,7 +98,8 @@ Examples:
     anabranch records payments --last 5 --filter '{data: {type: [card]}}'
 
   Copy the records of one customer to another stream:
-    anabranch records orders -k c-88 -n 100000 -o json | anabranch put copy --input json";
+    anabranch records orders -k c-88 -n 100000 -o json \\
+      | anabranch put copy --input json";
 
 pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;

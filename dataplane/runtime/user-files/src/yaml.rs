@@ -1,6 +1,5 @@
 //! YAML or JSON with any number of documents.
 
-use std::borrow::Cow;
 use std::cell::Cell;
 use std::fmt::Write as _;
 use std::rc::Rc;
@@ -12,6 +11,7 @@ use serde_saphyr::{NonFiniteFloatPolicy, Options};
 
 use crate::YamlError;
 use crate::limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX};
+use crate::yaml_error::Source;
 
 /// Reads the documents of a text, also empty ones. The caller must stop at the first error.
 ///
@@ -190,12 +190,6 @@ fn options(room: Size) -> Options {
             enforce_alias_anchor_ratio: false,
         },
     }
-}
-
-/// The text of one document.
-pub(crate) struct Source<'a> {
-    pub(crate) text: Cow<'a, str>,
-    pub(crate) lines_before: usize,
 }
 
 /// One document of a file, or a part of one.

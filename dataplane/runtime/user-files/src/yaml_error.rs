@@ -1,12 +1,19 @@
 //! Errors of YAML files, also without the values that they quote.
 
+use std::borrow::Cow;
+
 use serde_path_to_error::Path;
 use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::{Error, MessageFormatter as _, UserMessageFormatter};
 
 use crate::limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX};
 use crate::plain_words::{in_plain_words, plain_kind};
-use crate::yaml::Source;
+
+/// The text of one document.
+pub(crate) struct Source<'a> {
+    pub(crate) text: Cow<'a, str>,
+    pub(crate) lines_before: usize,
+}
 
 /// Why a YAML or JSON text is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,6 +1,7 @@
-//! Follows the redirects of replicas to the leaders of their shards. Other retries are left to the caller.
+//! The retry loop of puts, reads and commands. It follows redirects by itself, and asks its caller about every other result.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::PodName;
@@ -8,6 +9,7 @@ use anabranch_domain::catalog::Shard;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use tokio::time::sleep;
 use tonic::{Response, Status};
 
 use super::leaders::{Hop, LeaderError, LeaderGroup, REDIRECTS_MAX};
@@ -22,10 +24,15 @@ pub(crate) trait LeaderCall: Sync {
 
     fn shard(item: &Self::Item) -> &Shard;
 
+    /// Whether this failure says nothing about who leads.
+    fn keeps_leader(_result: &Result<Self::Response, LeaderError>) -> bool {
+        false
+    }
+
     /// Returns one response for each item. Must have a time limit.
     fn send(
         &self,
-        connection: &Connection,
+        connection: &Arc<Connection>,
         items: &[Routed<Self::Item>],
     ) -> impl Future<Output = Result<Vec<Self::Response>, LeaderError>> + Send;
 }
@@ -33,13 +40,35 @@ pub(crate) trait LeaderCall: Sync {
 /// An item on its way to the leader.
 pub(crate) struct Routed<T> {
     pub item: T,
+    /// A replica to ask in place of the presumed leader. Its failures do not change that presumption.
+    pub detour: Option<PodName>,
+    /// The time to wait before the message.
+    pub pause: Duration,
     redirects: usize,
 }
 
-impl<T> Routed<T> {
-    const fn new(item: T) -> Self {
-        Self { item, redirects: 0 }
+impl<T> From<T> for Routed<T> {
+    fn from(item: T) -> Self {
+        Self {
+            item,
+            detour: None,
+            pause: Duration::ZERO,
+            redirects: 0,
+        }
     }
+}
+
+impl<T> Routed<T> {
+    /// Whether the item can share a message with others.
+    fn is_plain(&self) -> bool {
+        self.detour.is_none() && self.pause.is_zero()
+    }
+}
+
+/// The replica after `pod`, in a circle.
+pub(crate) fn replica_after(shard: &Shard, pod: &PodName) -> Option<PodName> {
+    let mut later = shard.replicas.iter().skip_while(|replica| *replica != pod);
+    later.nth(1).or(shard.replicas.first()).cloned()
 }
 
 /// The items of one message, and what came back.
@@ -51,20 +80,27 @@ struct Exchange<C: LeaderCall> {
 impl ShardPods {
     /// Sends `items` to the leaders of their shards, with one message to each pod. No pod waits for another.
     ///
-    /// `settle` gets each item with the pod that was asked last, and with its result. An item that it returns is sent again.
+    /// `settle` gets each item with the pod that was asked last, and with its result. An item that it returns is sent again: to
+    /// the presumed leader, or to the next replica if the result has left that presumption as it was.
     pub(crate) async fn call_leaders<C: LeaderCall>(
         &self,
         call: &C,
-        items: Vec<C::Item>,
+        items: Vec<impl Into<Routed<C::Item>>>,
         mut settle: impl FnMut(
             C::Item,
             Option<&PodName>,
             Result<C::Response, LeaderError>,
-        ) -> Option<C::Item>,
+        ) -> Option<Routed<C::Item>>,
     ) {
-        let mut unsent: Vec<_> = items.into_iter().map(Routed::new).collect();
+        let mut unsent: Vec<Routed<C::Item>> = items.into_iter().map(Into::into).collect();
         let mut messages = FuturesUnordered::new();
         loop {
+            for routed in unsent.extract_if(.., |routed| !routed.is_plain()) {
+                let leader = || self.leader_of(C::shard(&routed.item));
+                let pod = routed.detour.clone().or_else(leader);
+                let items = vec![routed];
+                messages.push(self.exchange(call, LeaderGroup { pod, items }));
+            }
             for group in self.by_leader(unsent.drain(..), |routed| C::shard(&routed.item)) {
                 messages.push(self.exchange(call, group));
             }
@@ -73,21 +109,32 @@ impl ShardPods {
             };
             let pod = group.pod.as_ref();
             let mut responses = responses.map(Vec::into_iter);
-            for Routed { item, redirects } in group.items {
+            for routed in group.items {
                 let mut result = match &mut responses {
                     Ok(responses) => Ok(responses.next().expect("one for each item")),
                     Err(error) => Err(error.clone()),
                 };
-                match pod.map(|pod| self.note_result(C::shard(&item), pod, &result)) {
-                    Some(Hop::Redirected) if redirects + 1 < REDIRECTS_MAX => {
-                        let redirects = redirects + 1;
-                        unsent.push(Routed { item, redirects });
-                        continue;
+                let shard = C::shard(&routed.item);
+                let is_redirect = result.as_ref().is_ok_and(|it| it.redirect().is_some());
+                let mut detour = None;
+                if !is_redirect && (routed.detour.is_some() || C::keeps_leader(&result)) {
+                    detour = pod.and_then(|pod| replica_after(shard, pod));
+                } else {
+                    let redirects = routed.redirects + 1;
+                    match pod.map(|pod| self.note_result(shard, pod, &result)) {
+                        Some(Hop::Redirected) if redirects < REDIRECTS_MAX => {
+                            let again = Routed::from(routed.item);
+                            unsent.push(Routed { redirects, ..again });
+                            continue;
+                        }
+                        Some(Hop::Redirected | Hop::NoLeader) => {
+                            result = Err(LeaderError::NoLeader);
+                        }
+                        Some(Hop::Answered) | None => {}
                     }
-                    Some(Hop::Redirected | Hop::NoLeader) => result = Err(LeaderError::NoLeader),
-                    Some(Hop::Answered) | None => {}
                 }
-                unsent.extend(settle(item, pod, result).map(Routed::new));
+                let again = settle(routed.item, pod, result);
+                unsent.extend(again.map(|again| Routed { detour, ..again }));
             }
         }
     }
@@ -101,6 +148,9 @@ impl ShardPods {
             let responses = Err(LeaderError::Unassigned);
             return Exchange { group, responses };
         };
+        if let Some(first) = group.items.first().filter(|first| !first.pause.is_zero()) {
+            sleep(first.pause).await;
+        }
         let pending = self.begin_call(pod, &group.items, |routed| C::shard(&routed.item));
         let responses = match self.connection(pod) {
             Ok(connection) => call.send(&connection, &group.items).await,
@@ -148,7 +198,7 @@ impl ShardPods {
                 result
             };
             attempts_left = attempts_left.checked_sub(1)?;
-            (has_no_replica || is_unreachable).then_some(shard)
+            (has_no_replica || is_unreachable).then(|| shard.into())
         };
         let single = Single {
             time_limit,
@@ -184,7 +234,7 @@ where
 
     async fn send(
         &self,
-        connection: &Connection,
+        connection: &Arc<Connection>,
         _: &[Routed<Shard>],
     ) -> Result<Vec<T>, LeaderError> {
         let pod = &connection.channel.target;

@@ -3,6 +3,7 @@
 //! If a response is lost, the outcome is unknown, and the caller retries with the same token.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Shard;
@@ -33,7 +34,7 @@ impl<'a> LeaderCall for Put<'a> {
 
     async fn send(
         &self,
-        connection: &Connection,
+        connection: &Arc<Connection>,
         items: &[Routed<Pending<'a>>],
     ) -> Result<Vec<pb::AppendResponse>, LeaderError> {
         let parts = items.iter().map(part_of);
@@ -77,7 +78,7 @@ impl RemoteShards {
                 part.remove(&result.throttled);
                 part.attempt = Attempt::Repeated;
                 pending.throttled = result.throttled;
-                return Some(pending);
+                return Some(pending.into());
             }
             if let (Some(pod), Some(Err(error))) = (pod, &mut result.outcome) {
                 name_pod(error, pod);
@@ -85,7 +86,7 @@ impl RemoteShards {
             results[pending.index] = Some(result);
             None
         };
-        let pending = pending.collect();
+        let pending: Vec<_> = pending.collect();
         self.pods.call_leaders(&put, pending, settle).await;
         let results = results
             .into_iter()

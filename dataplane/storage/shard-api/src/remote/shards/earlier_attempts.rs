@@ -1,5 +1,7 @@
 //! Asks the leaders of shards which records the earlier attempts of an API call have stored.
 
+use std::sync::Arc;
+
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::shard_state::StoredRun;
@@ -51,7 +53,7 @@ impl RemoteShards {
                 results[pending.index] = result;
                 None
             };
-        let pending = pending.collect();
+        let pending: Vec<_> = pending.collect();
         self.pods.call_leaders(&attempt, pending, settle).await;
         results
     }
@@ -67,7 +69,7 @@ impl LeaderCall for CallAttempt {
 
     async fn send(
         &self,
-        connection: &Connection,
+        connection: &Arc<Connection>,
         asked: &[Routed<Pending>],
     ) -> Result<Vec<pb::FoundRuns>, LeaderError> {
         let limits = asked.iter().map(|it| append_timeout(&it.item.shard));

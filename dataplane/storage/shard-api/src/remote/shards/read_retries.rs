@@ -1,19 +1,19 @@
-//! Retries a read across the replicas of a shard, until one responds or a time limit passes.
+//! Decides how long a read goes on across the replicas of a shard, and when any replica may answer it.
 
-use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::{Backoff, PodName};
-use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
+use tokio::time::Instant;
+use tonic::{Code, Status};
 use tracing::debug;
 
 use super::{READ_BACKOFF, REPLICATED_TIMEOUT, RemoteShards};
 use crate::pods::Connection;
-use crate::pods::leaders::REDIRECTS_MAX;
-use crate::pods::responses::{Redirect, ShardResponse, describe};
+use crate::pods::leader_calls::{LeaderCall, Routed, replica_after};
+use crate::pods::leaders::LeaderError;
+use crate::pods::responses::{ShardResponse, within};
 use crate::proto::refused::Reason;
 use crate::{Freshness, ReadError, messages, proto as pb};
 
@@ -32,6 +32,90 @@ pub(super) struct Answer<T> {
     pub may_be_behind: bool,
 }
 
+/// One call to a replica.
+struct Read<'a, C> {
+    shard: &'a Shard,
+    call: C,
+}
+
+impl<'a, C, T, F> LeaderCall for Read<'a, C>
+where
+    C: Fn(Arc<Connection>) -> F + Sync,
+    T: ShardResponse + Send,
+    F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
+{
+    type Item = &'a Shard;
+    type Response = T;
+
+    fn shard(item: &Self::Item) -> &Shard {
+        item
+    }
+
+    /// A read that fails or is late may only wait for the bucket, so puts keep their leader.
+    fn keeps_leader(result: &Result<T, LeaderError>) -> bool {
+        match result {
+            Ok(response) => reason_of(response) == Some(Reason::Failed),
+            Err(LeaderError::NoResponse(status)) => status.code() == Code::DeadlineExceeded,
+            Err(_) => false,
+        }
+    }
+
+    async fn send(
+        &self,
+        connection: &Arc<Connection>,
+        _: &[Routed<Self::Item>],
+    ) -> Result<Vec<T>, LeaderError> {
+        let time_limit = if self.shard.replicas.len() > 1 {
+            REPLICATED_TIMEOUT
+        } else {
+            READ_TIMEOUT
+        };
+        let response = within(time_limit, (self.call)(Arc::clone(connection))).await;
+        Ok(vec![response.map_err(LeaderError::NoResponse)?])
+    }
+}
+
+fn reason_of(response: &impl ShardResponse) -> Option<Reason> {
+    response.refused().map(pb::Refused::reason)
+}
+
+/// What is left of the patience of one read.
+struct Retries {
+    started: Instant,
+    backoff: Backoff,
+    refusals: usize,
+}
+
+impl Retries {
+    /// The pause before the next attempt. `None` if `result` is the last one.
+    fn pause_after(
+        &mut self,
+        shard: &Shard,
+        result: &Result<impl ShardResponse, LeaderError>,
+    ) -> Option<Duration> {
+        let waits_for_leader = self.started.elapsed() < LEADER_WAIT_MAX;
+        let goes_on = match result {
+            // The pod's catalog does not have the archived shard yet.
+            Ok(response)
+                if shard.archive.is_some()
+                    && waits_for_leader
+                    && reason_of(response) == Some(Reason::NoReplica) =>
+            {
+                true
+            }
+            Ok(response) if response.needs_next_replica() => {
+                self.refusals += 1;
+                return (self.refusals < shard.replicas.len()).then_some(Duration::ZERO);
+            }
+            Ok(_) | Err(LeaderError::Unassigned) => false,
+            Err(LeaderError::NoLeader) => waits_for_leader,
+            Err(_) => true,
+        };
+        let pause = goes_on.then(|| self.backoff.next_delay())?;
+        (self.started.elapsed() + pause < READ_RETRIES_MAX).then_some(pause)
+    }
+}
+
 impl RemoteShards {
     /// Calls the shard's leader. If no replica can respond with the requested freshness in time, or the leader cannot read, calls
     /// any replica.
@@ -39,154 +123,95 @@ impl RemoteShards {
         &self,
         shard: &Shard,
         freshness: Freshness,
-        call: impl Fn(Arc<Connection>, pb::Freshness) -> F,
+        call: impl Fn(Arc<Connection>, pb::Freshness) -> F + Sync,
     ) -> Result<Answer<T>, ReadError>
     where
-        T: ShardResponse,
-        F: Future<Output = Result<tonic::Response<T>, Status>>,
+        T: ShardResponse + Send,
+        F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
     {
         let requested = messages::freshness_to(freshness);
-        let response = self
-            .call_with_retries(shard, Some(freshness), |connection| {
-                call(connection, requested)
-            })
-            .await?;
-        let reason = response.refused().map(pb::Refused::reason);
-        let has_failed = reason == Some(Reason::Failed) && shard.replicas.len() > 1;
-        if response.redirect().is_none() && !has_failed {
-            return Ok(Answer {
-                response,
-                may_be_behind: false,
-            });
+        let of_leader = self.call_replicas(shard, Some(freshness), |it| call(it, requested));
+        match of_leader.await {
+            Ok(response)
+                if reason_of(&response) == Some(Reason::Failed) && shard.replicas.len() > 1 => {}
+            Err((_, LeaderError::NoLeader)) => {}
+            result => {
+                return Ok(Answer {
+                    response: result.map_err(unavailable)?,
+                    may_be_behind: false,
+                });
+            }
         }
         debug!(shard = %shard.id, "no leader has served the read, reading from any replica");
-        let any = self.call_with_retries(shard, None, |connection| {
-            call(connection, pb::Freshness::Applied)
-        });
+        let any = self.call_with_retries(shard, None, |it| call(it, pb::Freshness::Applied));
         Ok(Answer {
             response: any.await?,
             may_be_behind: true,
         })
     }
 
-    /// Calls the presumed leader, and retries until the time limit. Returns a refusal only after all replicas refused,
-    /// or after no leader was found for [`LEADER_WAIT_MAX`].
-    ///
-    /// A read that fails or is late may only wait for the bucket. It tries the other replicas, but puts keep their leader
-    /// unless the read is cancelled.
+    /// Calls the presumed leader, and retries until the time limit. Returns a refusal only after all replicas refused.
     pub(super) async fn call_with_retries<T, F>(
         &self,
         shard: &Shard,
         freshness: Option<Freshness>,
-        call: impl Fn(Arc<Connection>) -> F,
+        call: impl Fn(Arc<Connection>) -> F + Sync,
     ) -> Result<T, ReadError>
     where
-        T: ShardResponse,
-        F: Future<Output = Result<tonic::Response<T>, Status>>,
+        T: ShardResponse + Send,
+        F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
     {
-        let mut refusals = 0;
-        let mut redirects = 0;
-        let started = Instant::now();
-        let deadline = started + READ_RETRIES_MAX;
-        let mut backoff = Backoff::new(READ_BACKOFF, READ_BACKOFF * 16);
-        // A replica that the next attempt calls although it is not the presumed leader.
+        let result = self.call_replicas(shard, freshness, call).await;
+        result.map_err(unavailable)
+    }
+
+    /// An error comes with the pod that was asked last.
+    async fn call_replicas<T, F>(
+        &self,
+        shard: &Shard,
+        freshness: Option<Freshness>,
+        call: impl Fn(Arc<Connection>) -> F + Sync,
+    ) -> Result<T, (Option<PodName>, LeaderError)>
+    where
+        T: ShardResponse + Send,
+        F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
+    {
+        let mut retries = Retries {
+            started: Instant::now(),
+            backoff: Backoff::new(READ_BACKOFF, READ_BACKOFF * 16),
+            refusals: 0,
+        };
+        let mut first = Routed::from(shard);
         let silent = self.pods.leader_of(shard);
         let silent = silent.filter(|leader| self.pods.is_silent(leader));
-        let mut detour = silent.and_then(|leader| replica_after(shard, &leader));
-        loop {
-            let is_detour = detour.is_some();
-            let presumed = self.pods.leader_of(shard);
-            let unassigned = || "the shard is not assigned to pods yet".to_owned();
-            let pod = detour
-                .take()
-                .or_else(|| presumed.clone())
-                .ok_or_else(|| ReadError::Unavailable(unassigned()))?;
-            let attempt = async { call(self.pods.connection(&pod)?).await };
-            let time_limit = if shard.replicas.len() > 1 {
-                REPLICATED_TIMEOUT
-            } else {
-                READ_TIMEOUT
-            };
-            // Both closures select another replica, and return the next detour.
-            let keep_leader = || replica_after(shard, &pod);
-            let replace_leader = || {
-                if is_detour {
-                    return keep_leader();
-                }
-                self.pods.note_leader(shard, &pod, None);
-                None
-            };
-
-            let pending = self
-                .pods
-                .begin_call(&pod, slice::from_ref(shard), |shard| shard);
-            let result = timeout(time_limit, attempt).await;
-            pending.finish();
-            let failure = match result {
-                Ok(Ok(response)) => {
-                    let response = response.into_inner();
-                    if let Some(Redirect { leader }) = response.redirect() {
-                        // No leader was found. The caller can still read from this replica.
-                        if started.elapsed() >= LEADER_WAIT_MAX {
-                            return Ok(response);
-                        }
-                        let is_named = leader.is_some();
-                        self.pods.note_leader(shard, &pod, leader);
-                        redirects += 1;
-                        if is_named && redirects % REDIRECTS_MAX != 0 {
-                            continue;
-                        }
-                        "no known leader".to_owned()
-                    } else if shard.archive.is_some()
-                        && started.elapsed() < LEADER_WAIT_MAX
-                        && response
-                            .refused()
-                            .is_some_and(|refused| refused.reason() == Reason::NoReplica)
-                    {
-                        detour = replace_leader();
-                        "the pod's catalog does not have the archived shard yet".to_owned()
-                    } else if response.needs_next_replica() {
-                        let reason = response.refused().map(pb::Refused::reason);
-                        detour = if reason == Some(Reason::Failed) {
-                            keep_leader()
-                        } else {
-                            replace_leader()
-                        };
-                        refusals += 1;
-                        if refusals >= shard.replicas.len() {
-                            return Ok(response);
-                        }
-                        continue;
-                    } else {
-                        let has_led =
-                            freshness == Some(Freshness::Current) && response.refused().is_none();
-                        if let Some(former) = presumed.filter(|former| has_led && *former != pod) {
-                            self.pods.note_leader(shard, &former, Some(pod));
-                        }
-                        return Ok(response);
-                    }
-                }
-                Ok(Err(status)) => {
-                    detour = replace_leader();
-                    describe(&status)
-                }
-                Err(_) => {
-                    detour = keep_leader();
-                    format!("no response within {time_limit:?}")
-                }
-            };
-
-            let pause = backoff.next_delay();
-            if Instant::now() + pause >= deadline {
-                return Err(ReadError::Unavailable(format!("pod {pod}: {failure}")));
+        first.detour = silent.and_then(|leader| replica_after(shard, &leader));
+        let mut last = Err((None, LeaderError::Unassigned));
+        let settle = |_, pod: Option<&PodName>, result: Result<T, LeaderError>| {
+            if let Some(pause) = retries.pause_after(shard, &result) {
+                debug!(shard = %shard.id, error = ?result.err(), "retrying read");
+                let mut again = Routed::from(shard);
+                again.pause = pause;
+                return Some(again);
             }
-            debug!(shard = %shard.id, failure, "retrying read");
-            sleep(pause).await;
-        }
+            // Only a leader gives a current answer, also at the end of a detour.
+            if freshness == Some(Freshness::Current)
+                && result.as_ref().is_ok_and(|it| it.refused().is_none())
+                && let Some(former) = self.pods.leader_of(shard).filter(|it| Some(it) != pod)
+            {
+                self.pods.note_leader(shard, &former, pod.cloned());
+            }
+            last = result.map_err(|error| (pod.cloned(), error));
+            None
+        };
+        let read = Read { shard, call };
+        self.pods.call_leaders(&read, vec![first], settle).await;
+        last
     }
 }
 
-fn replica_after(shard: &Shard, pod: &PodName) -> Option<PodName> {
-    let mut later = shard.replicas.iter().skip_while(|replica| *replica != pod);
-    later.nth(1).or(shard.replicas.first()).cloned()
+fn unavailable((pod, error): (Option<PodName>, LeaderError)) -> ReadError {
+    ReadError::Unavailable(match pod {
+        Some(pod) => format!("pod {pod}: {error}"),
+        None => error.to_string(),
+    })
 }

@@ -197,6 +197,22 @@ def test_a_split_is_in_the_history_with_its_reason(console, kinesis):
     assert (reshard["Trigger"], reshard["ShardCountBefore"], reshard["ShardCountAfter"]) == ("SplitShard", 1, 2)
 
 
+def test_the_load_that_a_killed_server_has_forgotten_is_unknown():
+    with Server() as server:
+        kinesis = k.client(server)
+        create(kinesis, "forgotten")
+        kinesis.put_record(StreamName="forgotten", PartitionKey="k", Data=b"1")
+
+        def loads(**times) -> list[float | None]:
+            return Console(server).call("DescribeStreamHistory", StreamName="forgotten", **times)["Shards"][0]["Load"]
+
+        k.eventually(lambda: any(loads()), seconds=20, what="the load")
+        now = Console(server).call("DescribeStreamHistory", StreamName="forgotten")["Now"]
+        server.kill()
+        server.start()
+        k.eventually(lambda: set(loads(End=now)) == {None}, what="the gap", details=lambda: loads(End=now))
+
+
 def test_a_key_sees_and_does_only_what_it_may(tmp_path):
     keys = tmp_path / "keys.yaml"
     keys.write_text(KEYS)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{self, ReshardKind, ReshardStatus, Shard, Stream};
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::{HashKey, LoadCounts, LoadPeriod, Resolution, Timestamp};
+use anabranch_domain::{HashKey, LoadCounts, PastTraffic, Resolution, Timestamp};
 use serde::Deserialize;
 
 use crate::shapes::{Reshard, ShardHistory, StreamHistory};
@@ -79,10 +79,9 @@ pub async fn describe_history(
         .load_history(&shards, steps.resolution, steps.start)
         .await;
     let limits = sources.limits(stream);
-    let shards = shards.iter().map(|shard| {
-        let periods = histories.get(&shard.uid).map_or(&[][..], Vec::as_slice);
-        shard_history(stream, shard, periods, steps, &limits, now)
-    });
+    let shards = shards
+        .iter()
+        .map(|shard| shard_history(stream, shard, &histories, steps, &limits, now));
     StreamHistory {
         now: now.as_millis(),
         start: steps.start.as_millis(),
@@ -96,13 +95,13 @@ pub async fn describe_history(
 fn shard_history(
     stream: &Stream,
     shard: &Shard,
-    periods: &[LoadPeriod],
+    histories: &PastTraffic,
     steps: Steps,
     limits: &ShardLimits,
     now: Timestamp,
 ) -> ShardHistory {
     let mut counts = vec![LoadCounts::default(); steps.starts().count()];
-    for period in periods {
+    for period in histories.of(shard.uid) {
         if let Some(counts) = counts.get_mut(traffic::index(period.start, steps.start, steps.step))
         {
             *counts += period.counts;
@@ -114,6 +113,9 @@ fn shard_history(
     let counted = Resolution::FiveSeconds.start_of(now);
     let measured = |(start, counts): (Timestamp, &LoadCounts)| {
         let end = start.plus(steps.step).min(counted);
+        if *counts == LoadCounts::default() && histories.has_gap(shard.uid, &(start..end)) {
+            return None;
+        }
         averaged_time(start..end, opened..closed.unwrap_or(end), *counts)
     };
     let measured: Vec<_> = steps.starts().zip(&counts).map(measured).collect();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind, Roles, ShardLag};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::size::{SizeReports, StreamSize};
-use anabranch_domain::{LoadPeriod, Resolution, ShardUid};
+use anabranch_domain::{LoadPeriod, PastTraffic, Resolution};
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 
 use crate::health::{Facts, health, overloaded_shard, problems, unknown_lag};
@@ -25,9 +25,6 @@ const CURVE_STEP: Duration = Duration::from_secs(15);
 const CURVE_STEPS: usize = 40;
 /// Streams whose overloaded shards are asked at the same time.
 const CONCURRENCY: usize = 32;
-
-/// The traffic of shards, by shard.
-pub(crate) type Histories = HashMap<ShardUid, Vec<LoadPeriod>>;
 
 /// What reads one stream.
 #[derive(Clone, Copy)]
@@ -127,7 +124,7 @@ fn by_stream<'a, T>(
 }
 
 /// The traffic of the last minutes.
-pub(crate) async fn recent_histories(sources: Sources<'_>, streams: &[Arc<Stream>]) -> Histories {
+pub(crate) async fn recent_histories(sources: Sources<'_>, streams: &[Arc<Stream>]) -> PastTraffic {
     let shards: Vec<Arc<Shard>> = streams
         .iter()
         .flat_map(|stream| stream.shards.values())
@@ -144,12 +141,12 @@ pub(crate) async fn recent_histories(sources: Sources<'_>, streams: &[Arc<Stream
 pub(crate) fn shards(
     sources: Sources<'_>,
     stream: &Stream,
-    histories: &Histories,
+    histories: &PastTraffic,
 ) -> Vec<ShardStatus> {
     let limits = sources.limits(stream);
     let since = traffic::last_minute(sources.now);
     let open = open_shards(stream).map(|shard| {
-        let periods = histories.get(&shard.uid).map_or(&[][..], Vec::as_slice);
+        let periods = histories.of(shard.uid);
         let counts = traffic::sum(periods, since);
         let opened = shard.opened_at.unwrap_or(shard.created);
         let time = traffic::counted_time(opened, sources.now);
@@ -169,12 +166,12 @@ pub(crate) fn shards(
 fn with_lasting_load(
     sources: Sources<'_>,
     stream: &Stream,
-    histories: &Histories,
+    histories: &PastTraffic,
     shards: &[ShardStatus],
 ) -> Vec<ShardStatus> {
     let limits = sources.limits(stream);
     let lasting = open_shards(stream).zip(shards).map(|(shard, status)| {
-        let periods = histories.get(&shard.uid).map_or(&[][..], Vec::as_slice);
+        let periods = histories.of(shard.uid);
         let recent_load = traffic::recent_load(periods, &limits, sources.now);
         ShardStatus {
             rates: traffic::lasting_rates(status.rates, periods, sources.now),
@@ -189,7 +186,7 @@ fn with_lasting_load(
 pub(crate) async fn status(
     sources: Sources<'_>,
     stream: &Stream,
-    histories: &Histories,
+    histories: &PastTraffic,
     shards: &[ShardStatus],
     readers: StreamReaders<'_>,
     servers: &Servers,
@@ -202,8 +199,7 @@ pub(crate) async fn status(
     let periods: Vec<LoadPeriod> = stream
         .shards
         .values()
-        .filter_map(|shard| histories.get(&shard.uid))
-        .flatten()
+        .flat_map(|shard| histories.of(shard.uid))
         .copied()
         .collect();
     let counts = traffic::sum(&periods, traffic::last_minute(sources.now));

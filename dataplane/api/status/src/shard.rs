@@ -34,7 +34,7 @@ pub async fn describe_shard(
         .await;
     let limits = sources.limits(stream);
     let counts = |shard: &Shard| {
-        let periods = histories.get(&shard.uid).map_or(&[][..], Vec::as_slice);
+        let periods = histories.of(shard.uid);
         traffic::sum(periods, traffic::last_minute(now))
     };
     let time = |shard: &Shard| traffic::counted_time(shard.opened_at.unwrap_or(shard.created), now);
@@ -55,7 +55,7 @@ pub async fn describe_shard(
         .map(|it| merge(it, shard))
         .into_iter()
         .chain(after.map(|it| merge(shard, it)));
-    let periods = histories.get(&shard.uid).into_iter().flatten();
+    let periods = histories.of(shard.uid).iter();
     ShardDetails {
         now: now.as_millis(),
         shard: ShardStatus {

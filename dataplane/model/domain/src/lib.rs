@@ -79,7 +79,7 @@ pub use high_watermark::HighWatermark;
 pub use ids::{QueueId, QueueScope, QueueUid, ShardUid, StreamUid};
 pub use initial_state::InitialState;
 pub use load_counts::LoadCounts;
-pub use load_history::{LoadHistory, LoadPeriod, Resolution};
+pub use load_history::{LoadHistory, LoadPeriod, PastTraffic, Resolution};
 pub use names::{
     AccountId, ConsumerArn, ConsumerName, KeyId, PodName, QueueArn, QueueName, Region, StreamArn,
     StreamName,

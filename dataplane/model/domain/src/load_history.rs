@@ -12,12 +12,14 @@
 //! **Invariant:** a period without traffic needs no memory. Periods start at multiples of their length, so the histories
 //! of several replicas can be added.
 
+use std::collections::HashMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::CLOCK_SKEW_MAX;
-use crate::{LoadCounts, Timestamp};
+use crate::{LoadCounts, ShardUid, Timestamp};
 
 /// The length of the periods of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -121,6 +123,33 @@ impl From<[u64; 6]> for LoadPeriod {
                 refused_records,
                 read_bytes,
             },
+        }
+    }
+}
+
+/// What is known about the recent traffic of some shards.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PastTraffic {
+    /// The periods with traffic, oldest first.
+    pub periods: HashMap<ShardUid, Vec<LoadPeriod>>,
+    /// The times for which a replica cannot tell its traffic, because its process was killed or does not answer.
+    pub gaps: HashMap<ShardUid, Vec<Range<Timestamp>>>,
+}
+
+impl PastTraffic {
+    pub fn of(&self, shard: ShardUid) -> &[LoadPeriod] {
+        self.periods.get(&shard).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether traffic of the shard within `time` may be missing.
+    pub fn has_gap(&self, shard: ShardUid, time: &Range<Timestamp>) -> bool {
+        let mut gaps = self.gaps.get(&shard).into_iter().flatten();
+        gaps.any(|gap| gap.start < time.end && time.start < gap.end)
+    }
+
+    pub fn add_gaps(&mut self, shard: ShardUid, gaps: &[Range<Timestamp>]) {
+        if !gaps.is_empty() {
+            self.gaps.entry(shard).or_default().extend_from_slice(gaps);
         }
     }
 }

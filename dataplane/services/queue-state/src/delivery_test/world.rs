@@ -1,6 +1,6 @@
 //! One gateway with the real state machine. The catalog, the shards and the clock are in memory, so that a test can damage them.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::quota::Limits;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{
-    HighWatermark, LoadPeriod, QueueId, QueueUid, Record, Resolution, SequenceNumber, ShardId,
+    HighWatermark, PastTraffic, QueueId, QueueUid, Record, Resolution, SequenceNumber, ShardId,
     ShardPhase, ShardUid, StreamUid, Timestamp,
 };
 use anabranch_process::{Clock, Entropy};
@@ -584,12 +584,7 @@ impl ShardClient for Cluster {
         unreachable!("not used by queues")
     }
 
-    async fn load_history(
-        &self,
-        _: &[Arc<Shard>],
-        _: Resolution,
-        _: Timestamp,
-    ) -> HashMap<ShardUid, Vec<LoadPeriod>> {
+    async fn load_history(&self, _: &[Arc<Shard>], _: Resolution, _: Timestamp) -> PastTraffic {
         unreachable!("not used by queues")
     }
 

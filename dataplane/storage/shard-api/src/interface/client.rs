@@ -1,6 +1,6 @@
 //! Record operations on shards. Standalone nodes implement them locally, and gateways forward them to shard pods.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::SizeReports;
 use anabranch_domain::size_limit::Spans;
-use anabranch_domain::{HighWatermark, LoadCounts, LoadPeriod, Resolution, ShardUid, Timestamp};
+use anabranch_domain::{HighWatermark, LoadCounts, PastTraffic, Resolution, ShardUid, Timestamp};
 use tokio::time::Instant;
 
 use crate::interface::position::{ReadFrom, ReadLimits, Resume};
@@ -126,14 +126,13 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         None
     }
 
-    /// The traffic of `shards` since `since`: the periods with traffic, oldest first. The result omits shards without
-    /// traffic, and the traffic that a lost pod has served.
+    /// The traffic of `shards` since `since`.
     async fn load_history(
         &self,
         shards: &[Arc<Shard>],
         resolution: Resolution,
         since: Timestamp,
-    ) -> HashMap<ShardUid, Vec<LoadPeriod>>;
+    ) -> PastTraffic;
 
     /// What the processes that answer within a few seconds know about the sizes of the shards of `streams`.
     async fn sizes(&self, _streams: &[Arc<Stream>]) -> SizeReports {

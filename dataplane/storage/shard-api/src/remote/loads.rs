@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::load_sketch::LoadSketch;
-use anabranch_domain::{LoadCounts, LoadPeriod, PodName, Resolution, ShardUid, Timestamp};
+use anabranch_domain::{
+    LoadCounts, LoadPeriod, PastTraffic, PodName, Resolution, ShardUid, Timestamp,
+};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream;
@@ -86,7 +88,7 @@ impl RemoteLoads {
         shards: &[Arc<Shard>],
         resolution: Resolution,
         since: Timestamp,
-    ) -> HashMap<ShardUid, Vec<LoadPeriod>> {
+    ) -> PastTraffic {
         let mut by_pod = HashMap::<PodName, Vec<ShardUid>>::new();
         for shard in shards {
             for pod in &shard.replicas {
@@ -94,25 +96,34 @@ impl RemoteLoads {
             }
         }
         let calls = by_pod.into_iter().map(|(pod, uids)| async move {
-            let periods = self.history_from(&pod, &uids, resolution, since).await;
-            periods.unwrap_or_else(|error| {
+            let history = self.history_from(&pod, &uids, resolution, since).await;
+            let history = history.unwrap_or_else(|error| {
                 debug!(%pod, %error, "no load history from the pod");
-                Vec::new()
-            })
+                let gaps = [since..Timestamp::from_millis(u64::MAX)].into();
+                PodHistory {
+                    periods: Vec::new(),
+                    gaps,
+                }
+            });
+            (uids, history)
         });
-        let responses = stream::iter(calls).buffer_unordered(CONCURRENT_PODS_MAX);
-        let periods: Vec<(ShardUid, LoadPeriod)> = responses.concat().await;
+        let mut responses = stream::iter(calls).buffer_unordered(CONCURRENT_PODS_MAX);
 
         let mut sums = BTreeMap::<(ShardUid, Timestamp), LoadCounts>::new();
-        for (uid, period) in periods {
-            *sums.entry((uid, period.start)).or_default() += period.counts;
+        let mut traffic = PastTraffic::default();
+        while let Some((uids, history)) = responses.next().await {
+            for (uid, period) in history.periods {
+                *sums.entry((uid, period.start)).or_default() += period.counts;
+            }
+            for uid in uids {
+                traffic.add_gaps(uid, &history.gaps);
+            }
         }
-        let mut histories = HashMap::<_, Vec<_>>::new();
         for ((uid, start), counts) in sums {
-            let history = histories.entry(uid).or_default();
-            history.push(LoadPeriod { start, counts });
+            let periods = traffic.periods.entry(uid).or_default();
+            periods.push(LoadPeriod { start, counts });
         }
-        histories
+        traffic
     }
 
     async fn history_from(
@@ -121,7 +132,7 @@ impl RemoteLoads {
         uids: &[ShardUid],
         resolution: Resolution,
         since: Timestamp,
-    ) -> Result<Vec<(ShardUid, LoadPeriod)>, Status> {
+    ) -> Result<PodHistory, Status> {
         let request = pb::LoadHistoryRequest {
             uids: uids_to(uids),
             period_seconds: u32::try_from(resolution.period().as_secs()).unwrap_or(u32::MAX),
@@ -130,7 +141,14 @@ impl RemoteLoads {
         let mut client = self.pods.client(pod)?;
         let response = within(LOADS_TIMEOUT, client.load_history(request)).await?;
         let periods: Result<_, _> = response.periods.iter().map(messages::period_from).collect();
-        periods.map_err(|malformed| Status::internal(malformed.to_string()))
+        let gaps = response
+            .gaps
+            .iter()
+            .map(|gap| Timestamp::from_millis(gap.start_ms)..Timestamp::from_millis(gap.end_ms));
+        Ok(PodHistory {
+            periods: periods.map_err(|malformed| Status::internal(malformed.to_string()))?,
+            gaps: gaps.collect(),
+        })
     }
 
     /// The sketch with the greatest weight among the replicas of a shard: it is the leader's.
@@ -143,6 +161,12 @@ impl RemoteLoads {
             .filter(|sketch| sketch.weight(now) > 0.0)
             .max_by(|one, other| one.weight(now).total_cmp(&other.weight(now)))
     }
+}
+
+/// What one pod knows about the traffic of its shards.
+struct PodHistory {
+    periods: Vec<(ShardUid, LoadPeriod)>,
+    gaps: Vec<std::ops::Range<Timestamp>>,
 }
 
 fn uids_to(uids: &[ShardUid]) -> Vec<bytes::Bytes> {

@@ -7,11 +7,16 @@ use anabranch_domain::{LoadCounts, LoadHistory, LoadPeriod, Resolution, ShardUid
 use anabranch_process::StateCache;
 use parking_lot::Mutex;
 
+use super::gaps::Gaps;
+
 const FILE: &str = "load-history.json";
 
 /// The history of each shard with traffic.
 #[derive(Debug, Default)]
-pub(crate) struct LoadHistories(Mutex<HashMap<ShardUid, Counted>>);
+pub(crate) struct LoadHistories {
+    by_shard: Mutex<HashMap<ShardUid, Counted>>,
+    pub(crate) gaps: Gaps,
+}
 
 #[derive(Debug, Default)]
 struct Counted {
@@ -24,7 +29,7 @@ struct Counted {
 impl LoadHistories {
     /// Adds what was counted since the last call, as traffic of the period that contains `time`.
     pub(crate) fn add(&self, shard: ShardUid, counts: LoadCounts, time: Timestamp) {
-        let mut by_shard = self.0.lock();
+        let mut by_shard = self.by_shard.lock();
         let known = by_shard.get(&shard).map(|counted| counted.counts);
         let growth = counts.since(known.unwrap_or_default());
         if growth != LoadCounts::default() {
@@ -41,7 +46,7 @@ impl LoadHistories {
         resolution: Resolution,
         since: Timestamp,
     ) -> Vec<LoadPeriod> {
-        let by_shard = self.0.lock();
+        let by_shard = self.by_shard.lock();
         let counted = by_shard.get(&shard);
         counted.map_or_else(Vec::new, |counted| {
             counted.history.periods(resolution, since).collect()
@@ -49,16 +54,18 @@ impl LoadHistories {
     }
 
     pub(crate) fn uids(&self) -> Vec<ShardUid> {
-        self.0.lock().keys().copied().collect()
+        self.by_shard.lock().keys().copied().collect()
     }
 
     pub(crate) fn remove_deleted(&self, deleted: &HashSet<ShardUid>) {
-        self.0.lock().retain(|shard, _| !deleted.contains(shard));
+        self.by_shard
+            .lock()
+            .retain(|shard, _| !deleted.contains(shard));
     }
 
     pub(crate) fn load(&self, state_cache: &StateCache) {
         let saved: HashMap<ShardUid, LoadHistory> = state_cache.load(FILE).unwrap_or_default();
-        let mut by_shard = self.0.lock();
+        let mut by_shard = self.by_shard.lock();
         for (shard, history) in saved {
             by_shard.entry(shard).or_default().history = Arc::new(history);
         }
@@ -66,7 +73,7 @@ impl LoadHistories {
 
     pub(crate) fn save(&self, state_cache: &StateCache) {
         let shared: Vec<_> = self
-            .0
+            .by_shard
             .lock()
             .iter()
             .map(|(shard, counted)| (*shard, Arc::clone(&counted.history)))

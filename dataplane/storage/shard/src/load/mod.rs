@@ -1,5 +1,6 @@
 //! Measures the traffic of each shard, for the autoscaler and the console.
 
+mod gaps;
 pub(crate) mod histories;
 pub(crate) mod recorder;
 #[cfg(test)]

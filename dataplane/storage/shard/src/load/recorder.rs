@@ -25,6 +25,10 @@ pub fn record_load_history(
 
 async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: CancellationToken) {
     served.histories.load(&state_cache);
+    served
+        .histories
+        .gaps
+        .start(&state_cache, served.clock.now());
     let period = Resolution::FiveSeconds.period();
     let recording = async {
         // Each reading covers one whole period.
@@ -48,6 +52,7 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
                 // Writing a large history takes a while, so it runs on a blocking thread. A failure is only logged.
                 drop(tokio::task::spawn_blocking(move || {
                     served.histories.save(&state_cache);
+                    served.histories.gaps.save(&state_cache, Some(now));
                 }));
             }
         }
@@ -55,6 +60,7 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
     stop.run_until_cancelled(recording).await;
     read_counters(&served, served.clock.now());
     served.histories.save(&state_cache);
+    served.histories.gaps.save(&state_cache, None);
 }
 
 /// Adds the traffic since the last reading to the period that contains `time`.

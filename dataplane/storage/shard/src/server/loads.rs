@@ -60,5 +60,11 @@ pub(super) fn history(
         let history = served.histories.periods(uid, resolution, since);
         periods.extend(history.into_iter().map(|it| messages::period_to(uid, it)));
     }
-    Ok(pb::LoadHistoryResponse { periods })
+    let gaps = served.histories.gaps.since(since);
+    let gaps = gaps.into_iter().map(|gap| pb::LoadGap {
+        start_ms: gap.start.as_millis(),
+        end_ms: gap.end.as_millis(),
+    });
+    let gaps = gaps.collect();
+    Ok(pb::LoadHistoryResponse { periods, gaps })
 }

@@ -16,7 +16,6 @@ mod replica_choice;
 mod shared_calls;
 mod waits;
 
-use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,9 +26,7 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::SizeReports;
 use anabranch_domain::size_limit::Spans;
-use anabranch_domain::{
-    HighWatermark, LoadPeriod, PodName, Resolution, ShardUid, StreamName, Timestamp,
-};
+use anabranch_domain::{HighWatermark, PastTraffic, PodName, Resolution, StreamName, Timestamp};
 use anabranch_store::entry::{EntryFault, KeyRing};
 use arc_swap::ArcSwap;
 use tokio::time::{Instant, timeout};
@@ -344,7 +341,7 @@ impl ShardClient for RemoteShards {
         shards: &[Arc<Shard>],
         resolution: Resolution,
         since: Timestamp,
-    ) -> HashMap<ShardUid, Vec<LoadPeriod>> {
+    ) -> PastTraffic {
         self.loads.history_of(shards, resolution, since).await
     }
 

@@ -1,6 +1,6 @@
 //! Implements [`ShardClient`] for the shards of this process.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
@@ -9,7 +9,7 @@ use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::size::{LogStart, ReplicaSize, SizeReports, shards_to_measure};
 use anabranch_domain::size_limit::Spans;
-use anabranch_domain::{HighWatermark, InitialState, LoadPeriod, Resolution, ShardUid, Timestamp};
+use anabranch_domain::{HighWatermark, InitialState, PastTraffic, Resolution, ShardUid, Timestamp};
 use anabranch_raft::{IfThrottled, ShardAppend};
 use anabranch_shard_api::{
     AppendError, AppendResult, CallAttempt, Freshness, Put, PutPart, ReadBatch, ReadError,
@@ -146,14 +146,15 @@ impl ShardClient for ServedShards {
         shards: &[Arc<Shard>],
         resolution: Resolution,
         since: Timestamp,
-    ) -> HashMap<ShardUid, Vec<LoadPeriod>> {
-        let histories = shards.iter().map(|shard| {
+    ) -> PastTraffic {
+        let gaps = self.histories.gaps.since(since);
+        let mut traffic = PastTraffic::default();
+        for shard in shards {
             let periods = self.histories.periods(shard.uid, resolution, since);
-            (shard.uid, periods)
-        });
-        histories
-            .filter(|(_, periods)| !periods.is_empty())
-            .collect()
+            traffic.periods.insert(shard.uid, periods);
+            traffic.add_gaps(shard.uid, &gaps);
+        }
+        traffic
     }
 
     async fn sizes(&self, streams: &[Arc<Stream>]) -> SizeReports {

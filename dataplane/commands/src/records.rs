@@ -311,7 +311,8 @@ fn start(from: &Position) -> Value {
 
 fn print(record: &FoundRecord, output: Output) -> Result<(), Failure> {
     if output == Output::Json {
-        return Ok(print_line(&json!(record).to_string())?);
+        let line = serde_json::to_string(record).map_err(anyhow::Error::new)?;
+        return Ok(print_line(&line)?);
     }
     let time = i64::try_from(record.arrived_at).unwrap_or(i64::MAX);
     let data = base64_simd::STANDARD

@@ -26,6 +26,8 @@ CORES_MIN = 6
 SHARD_LOAD = 0.65
 RECORDS_PER_AGGREGATE = 25
 ADVANTAGE_RATE_MIN = 25
+#: A chunk is uploaded once, and verified by the leader and by each of three replicas.
+BUCKET_TRANSFERS = 5
 #: What the table leaves out, such as requests to the bucket, can reverse a smaller difference between two bills.
 UNCERTAINTY = 0.1
 
@@ -35,6 +37,7 @@ class Prices:
     """In dollars. The template has their units and their date."""
 
     between_zones: float = 0.02
+    nat: float = 0.045
     core_hour: float = 0.048
     volume: float = 0.08
     bucket: float = 0.023
@@ -96,6 +99,10 @@ def with_bucket(rate: float, bill: float) -> float:
     return bill - rate * VOLUME_GIB * PRICES.volume * 23 / 24 + rate * DAY_GIB * PRICES.bucket
 
 
+def with_nat(rate: float, bill: float) -> float:
+    return bill + rate * MONTH_GIB * BUCKET_TRANSFERS * PRICES.nat
+
+
 def row(title: str, bills: list[float]) -> str:
     return f"| {title} | {' | '.join(map(dollars, bills))} |"
 
@@ -107,7 +114,7 @@ def dollars(amount: float) -> str:
 
 def verdict(case: str, bill: float) -> str:
     theirs = kinesis(RATES[-1])
-    shares = " and ".join(f"{100 * bill / theirs[mode]:.0f} % of {mode}" for mode in ("provisioned", "on-demand"))
+    shares = " and ".join(f"{float(f'{100 * bill / theirs[mode]:.2g}'):.0f} % of {mode}" for mode in ("provisioned", "on-demand"))
     share = bill / theirs["provisioned"]
     relation = "cheaper than" if share < 1 else "more expensive than"
     if abs(share - 1) < UNCERTAINTY:
@@ -123,9 +130,14 @@ def page(template: str, result: dict, sizing: str) -> str:
     cases = {"free traffic": 0, "JSON": traffic[zone_aims.JSON] + reads, "random bytes": traffic[zone_aims.RANDOM] + reads}
     ours = {case: [anabranch(rate, crossings, planned_cores(sizing)) for rate in RATES] for case, crossings in cases.items()}
     ours["JSON and a bucket"] = list(map(with_bucket, RATES, ours["JSON"]))
+    extremes = {
+        "free traffic and a bucket": list(map(with_bucket, RATES, ours["free traffic"])),
+        "random bytes and a bucket behind NAT": list(map(with_nat, RATES, map(with_bucket, RATES, ours["random bytes"]))),
+    }
+    by_price = sorted((ours | extremes).items(), key=lambda case: case[1][-1])
 
     table = [f"| | {' | '.join(f'{rate} MiB/s' for rate in RATES)} |", "|---" + "|--:" * len(RATES) + "|"]
-    table += [row(f"Anabranch, {case}", bills) for case, bills in ours.items()]
+    table += [row(f"Anabranch, {case}", bills) for case, bills in by_price]
     table += [row(f"Kinesis, {mode}", [kinesis(rate)[mode] for rate in RATES]) for mode in kinesis(1)]
     return template.format(
         traffic="\n".join(f"| {aim.title} | {traffic[load]:.2f} |" for load, aim in zone_aims.AIMS.items()),

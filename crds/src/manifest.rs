@@ -583,16 +583,30 @@ where
     object.map_err(|reason| ManifestError::Document { location, reason })
 }
 
+/// A manifest that its author must change. The text names the field and the correction.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidManifest(pub String);
+
+impl InvalidManifest {
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
+
 /// Parses a `Pipe` that no API server has validated. A field of a later release is an error, because the pipe would deliver
 /// other records without it.
-pub fn parse_pipe(object: &Value) -> Result<Pipe, String> {
+pub fn parse_pipe(object: &Value) -> Result<Pipe, InvalidManifest> {
     static SCHEMA: LazyLock<Option<Value>> = LazyLock::new(schema_of::<Pipe>);
     let schema = (SCHEMA.as_ref()).and_then(|it| it.pointer("/properties/spec"));
     let unknown = schema.and_then(|schema| unknown_field::find(schema, &object["spec"], "spec"));
     match unknown {
-        Some(UnknownField { path, instead }) => Err(format!("{path}: unknown field: {instead}")),
-        None => serde::Deserialize::deserialize(object)
-            .map_err(|error: serde_json::Error| in_plain_words(&error.to_string())),
+        Some(UnknownField { path, instead }) => {
+            Err(InvalidManifest(format!("{path}: unknown field: {instead}")))
+        }
+        None => serde::Deserialize::deserialize(object).map_err(|error: serde_json::Error| {
+            InvalidManifest(in_plain_words(&error.to_string()))
+        }),
     }
 }
 

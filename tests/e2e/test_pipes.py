@@ -72,21 +72,21 @@ def test_a_pipe_that_is_created_again_while_no_worker_runs_starts_afresh(install
     installation.kubectl("create", "rolebinding", "author", "--role=author", "--user=author")
     assert "denied request" in pipe(*apply, names=("again",), user="author").stderr
     put(installation, "source", "1")
-    assert pipe(*apply, names=("again",), batch={"size": 1000}).stdout == "pipe/again created\n"
-    assert pipe(*apply, names=("gone",), paused=True).stdout == "pipe/gone created\n"
+    assert pipe(*apply, names=("again",), batch={"size": 1000}).stdout == "pipe.anabranch.dev/again created\n"
+    assert pipe(*apply, names=("gone",), paused=True).stdout == "pipe.anabranch.dev/gone created\n"
     installation.until("the record arrives", lambda: records(installation, "twice") == ["1"] and "gone" in listed())
     installation.kubectl("annotate", "pipe/again", "meta.helm.sh/release-name=shop")
-    warning = "warning: Pipe again is managed by the Helm release shop"
-    changed = pipe(*apply, names=("again",))
-    assert changed.stdout == "pipe/again changed\n" and warning in changed.stderr
-    assert warning not in pipe(*apply, names=("again",)).stderr
+    for refused in (pipe(*apply, names=("again",)), pipe("delete", "again")):
+        assert refused.returncode == 1 and "Pipe again is managed by the Helm release shop" in refused.stderr
+    installation.kubectl("annotate", "pipe/again", "meta.helm.sh/release-name-")
+    assert pipe(*apply, names=("again",)).stdout == "pipe.anabranch.dev/again configured\n"
     assert "size" not in pipe("get", "again").stdout
     replicas = installation.get("deployment", *worker)["items"][0]["spec"]["replicas"]
     scale_workers(0)
     try:
         installation.until("no worker runs", lambda: not installation.get("pods", *worker)["items"])
         deleted = [pipe("delete", name) for name in ("again", "gone", "gone")]
-        assert [(it.returncode, "managed by" in it.stderr) for it in deleted] == [(0, True), (0, False), (1, False)]
+        assert [it.returncode for it in deleted] == [0, 0, 1]
         installation.pipe("again", {"stream": "source", "to": {"stream": {"name": "twice"}}})
     finally:
         scale_workers(replicas)

@@ -79,12 +79,11 @@ def test_the_commands_of_the_page(tmp_path):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("command", [["apply"], ["pipe", "apply"]], ids=" ".join)
-def test_the_admin_key_applies_more_values_than_other_keys_may_send(command: list[str]) -> None:
+def test_the_admin_key_applies_more_values_than_other_keys_may_send() -> None:
     spec = {"paused": True, "filter": [{"data": {"id": list(range(7_000))}}], "to": {"stream": {"name": "copy"}}}
     text = manifests({f"tenants-{number}": spec for number in range(20)})
     with Server() as server:
-        arguments = [binary(), *command, "-f", "-", "--endpoint-url", server.endpoint, "--data-dir", str(server.data_dir)]
+        arguments = [binary(), "apply", "-f", "-", "--endpoint-url", server.endpoint, "--data-dir", str(server.data_dir)]
         done = subprocess.run([*arguments, "--timeout", "5m"], input=text, capture_output=True, text=True, timeout=600)
         assert done.stdout.count(" created") == 20, done.stderr
 
@@ -108,7 +107,7 @@ def test_a_pipe_keeps_its_position_and_its_secret_until_it_is_deleted(tmp_path):
         assert apply(server, secret("new")) == ["secret/hook changed"]
         assert apply(server, pipe(server, "get").stdout) == ["pipe/orders unchanged"]
         assert server.stop() == 0
-        assert "hidden" not in server.log() and "anabranch:ApplyPipes" in server.log()
+        assert "hidden" not in server.log() and "anabranch:ApplyManifests" in server.log()
 
         backup = shutil.copytree(server.data_dir, tmp_path / "backup")
         server.data_dir = tmp_path / "restored"
@@ -130,8 +129,8 @@ def test_a_pipe_that_is_created_again_at_once_starts_afresh(server, kinesis, mak
     apply(server, text)
     eventually(lambda: postgres.query("SELECT id FROM afresh") == [(1,)], what="the row")
     key = {"key": ("ANABRANCHADMIN", (server.data_dir / "admin-key").read_text().strip()), "region": "local"}
-    call(server, "DeletePipe", **key, PipeName=stream)
-    call(server, "ApplyPipes", **key, Pipes=[json.loads(text)], Secrets={})
+    call(server, "DeleteManifests", **key, Objects=[{"Kind": "Pipe", "Name": stream}])
+    call(server, "ApplyManifests", **key, Manifests=[json.loads(text)])
     eventually(lambda: postgres.query("SELECT id FROM afresh") == [(1,), (1,)], what="the row from the new pipe")
     assert pipe(server, "delete", stream).returncode == 0
     assert postgres.query("SELECT id FROM afresh") == [(1,), (1,)]
@@ -145,8 +144,12 @@ def test_only_the_admin_key_changes_pipes(tmp_path, anonymous):
     with Server(*arguments, anonymous=anonymous) as server:
         assert (server.data_dir / "admin-key").stat().st_mode & 0o777 == 0o600
         apply(server, text)
-        other = {"Pipes": [json.loads(text.replace("orders", "other"))], "Secrets": {}}
-        for operation, body in [("ApplyPipes", other), ("DeletePipe", {"PipeName": "orders"}), ("GetPipes", {})]:
+        bodies = {
+            "ApplyManifests": {"Manifests": [json.loads(text.replace("orders", "other"))]},
+            "DeleteManifests": {"Objects": [{"Kind": "Pipe", "Name": "orders"}]},
+            "GetManifests": {"Kind": "Pipe", "Name": "orders"},
+        }
+        for operation, body in bodies.items():
             for key, region, error in [
                 ((OWNER.access_key, OWNER.secret_key), "us-east-1", "AccessDeniedException"),
                 (("ANABRANCHADMIN", "0" * 64), "local", "InvalidSignatureException"),
@@ -155,10 +158,10 @@ def test_only_the_admin_key_changes_pipes(tmp_path, anonymous):
                     call(server, operation, key=key, region=region, **body)
                 assert error in denied.value.read().decode()
             if anonymous:
-                assert Console(server).request("POST", operation, body)[1]["__type"] == "UnknownOperationException"
-        assert "name the data directory" in pipe(server, "get", data_dir=tmp_path).stderr
+                assert Console(server).request("POST", operation, body)[1]["__type"] == "AccessDeniedException"
+        assert "needs the file admin-key" in pipe(server, "get", data_dir=tmp_path, **owner).stderr
         (tmp_path / "admin-key").write_text("0" * 64)
-        assert "this server does not accept" in pipe(server, "get", data_dir=tmp_path).stderr
+        assert "this server does not accept" in pipe(server, "get", "--admin-key", str(tmp_path / "admin-key")).stderr
         assert "needs the file admin-key" in pipe(server, "delete", "orders", data_dir=tmp_path, **owner).stderr
         as_owner = pipe(server, "list", "--output", "json", data_dir=tmp_path, **owner)
         assert [it["PipeName"] for it in json.loads(as_owner.stdout)] == ["orders"]
@@ -181,8 +184,8 @@ def test_a_pipe_moves_between_the_manifests_and_the_data_directory(tmp_path):
         deliver_and_stop(1)
         file.write_text(text("file"))
         server.start()
-        for rejected in (pipe(server, "apply", "-f", str(file)), pipe(server, "delete", "orders")):
-            assert rejected.returncode == 1 and "it is in the files of --manifests" in rejected.stderr
+        for rejected in (pipe(server, "apply", "-f", "-", text=text("other")), pipe(server, "delete", "orders")):
+            assert rejected.returncode == 1 and "--manifests" in rejected.stderr
         deliver_and_stop(2)
         file.unlink()
         assert pipe(server.start(), "get").stdout == ""

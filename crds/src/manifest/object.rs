@@ -8,7 +8,7 @@ use kube::{CustomResourceExt, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{DocumentLocation, Reader, config_map_files, parse};
+use super::{DocumentLocation, InvalidManifest, Reader, config_map_files, parse};
 use crate::Secrets;
 use crate::data_stream::RecordFormat;
 
@@ -20,7 +20,7 @@ pub struct ObjectParser {
 
 impl ObjectParser {
     /// Parses an object of a kind of Anabranch. The caller validates its spec.
-    pub fn parse<K>(&mut self, manifest: &Value) -> Result<K, String>
+    pub fn parse<K>(&mut self, manifest: &Value) -> Result<K, InvalidManifest>
     where
         K: Resource<DynamicType = ()> + CustomResourceExt + DeserializeOwned,
     {
@@ -33,19 +33,19 @@ impl ObjectParser {
     }
 
     /// Adds a Secret to those of [`Self::into_secrets`]. The error quotes no value.
-    pub fn add_secret(&mut self, manifest: &Value) -> Result<(), String> {
+    pub fn add_secret(&mut self, manifest: &Value) -> Result<(), InvalidManifest> {
         let secret: Secret = Document::part(manifest.clone())
             .parse()
-            .map_err(|error| YamlError::redacted(error).to_string())?;
+            .map_err(|error| InvalidManifest::new(YamlError::redacted(error)))?;
         self.reader
             .add_secret(secret, nowhere())
             .map_err(|error| without_location(&error.to_string()))
     }
 
     /// Adds a `ConfigMap` to the result of [`Self::into_secrets`], with the key [`RecordFormat::config_map_key`].
-    pub fn add_config_map(&mut self, manifest: &Value) -> Result<(), String> {
+    pub fn add_config_map(&mut self, manifest: &Value) -> Result<(), InvalidManifest> {
         let parsed = Document::part(manifest.clone()).parse();
-        let object: ConfigMap = parsed.map_err(|error| error.to_string())?;
+        let object: ConfigMap = parsed.map_err(InvalidManifest::new)?;
         let key = RecordFormat::config_map_key(object.metadata.name.as_deref().unwrap_or_default());
         self.reader
             .manifests
@@ -68,7 +68,7 @@ fn nowhere() -> DocumentLocation {
     }
 }
 
-fn without_location(error: &str) -> String {
+fn without_location(error: &str) -> InvalidManifest {
     let location = format!("{}: ", nowhere());
-    error.strip_prefix(&location).unwrap_or(error).to_owned()
+    InvalidManifest::new(error.strip_prefix(&location).unwrap_or(error))
 }

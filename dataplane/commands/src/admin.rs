@@ -41,12 +41,10 @@ impl ServerArgs {
         self.admin_key.clone().unwrap_or_else(in_directory)
     }
 
-    pub(crate) fn connect_as_admin(&self) -> Result<Kinesis, Failure> {
+    fn connect_as_admin(&self) -> Result<Kinesis, Failure> {
         let path = self.key_path();
-        let secret = admin_key_file::read(&path).with_context(|| {
-            let advice = "name the data directory of the server with --data-dir, or use --namespace for a cluster";
-            format!("read {} ({advice})", path.display())
-        })?;
+        let secret =
+            admin_key_file::read(&path).with_context(|| format!("read {}", path.display()))?;
         let credentials = Credentials {
             access_key_id: AdminKey::ID.to_owned(),
             secret_access_key: secret,
@@ -56,7 +54,7 @@ impl ServerArgs {
     }
 
     /// Adds the path of the admin key to an error that rejects the key.
-    pub(crate) fn explain(&self, error: CallError) -> Failure {
+    fn explain(&self, error: CallError) -> Failure {
         if !error.is_rejected_key() {
             return error.into();
         }

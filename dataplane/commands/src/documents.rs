@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use anabranch_catalog::pipes::{Applied, ApplyOutcome};
 use anabranch_client::command::{Failure, print_line, print_message};
 use anabranch_crds::{Manifests, pipe_loops};
 use anabranch_pipes::ConfiguredPipe;
@@ -54,22 +53,6 @@ pub(crate) fn title(document: &Value) -> String {
         (Some(kind), None) => format!("a {kind} without a name"),
         (None, _) => "a document without a kind".to_owned(),
     }
-}
-
-/// A line such as `pipe/orders created`.
-pub(crate) fn applied_line(applied: &Applied) -> String {
-    let outcome = match applied.outcome {
-        ApplyOutcome::Created => "created",
-        ApplyOutcome::Changed => "changed",
-        ApplyOutcome::Unchanged => "unchanged",
-        ApplyOutcome::Unused => "not stored: no pipe uses it",
-    };
-    let port = applied
-        .runtime_api_port
-        .map(|port| format!("; its Runtime API has the port {port}"));
-    let kind = &applied.kind;
-    let name = &applied.name;
-    format!("{kind}/{name} {outcome}{}", port.unwrap_or_default())
 }
 
 /// Prints one YAML document, with a comment that names its owner.

@@ -137,6 +137,18 @@ pub(crate) struct Printed {
     pub(crate) output: Vec<u8>,
 }
 
+impl Printed {
+    /// With `--output=json`, kubectl prints nothing, one object, or a list.
+    pub(crate) fn objects(&self) -> serde_json::Result<Vec<Value>> {
+        if self.output.trim_ascii().is_empty() {
+            return Ok(Vec::new());
+        }
+        let printed: Value = serde_json::from_slice(&self.output)?;
+        let items = printed["items"].as_array().cloned();
+        Ok(items.unwrap_or_else(|| vec![printed]))
+    }
+}
+
 /// A forwarded port of a gateway. It is closed when the value is dropped.
 pub(crate) struct Gateway {
     pub(crate) endpoint: String,
@@ -151,6 +163,10 @@ impl Kubectl {
     pub(crate) fn of_plugin() -> Option<Self> {
         let options = std::env::var(OPTIONS_VARIABLE).ok()?;
         Some(Self(options.lines().map(OsString::from).collect()))
+    }
+
+    pub(crate) fn in_namespace(namespace: &str) -> Self {
+        Self(vec![format!("--namespace={namespace}").into()])
     }
 
     /// Runs `kubectl ARGUMENTS --filename -` on the documents. kubectl prints its own output.

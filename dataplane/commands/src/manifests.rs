@@ -13,10 +13,10 @@ use anabranch_catalog::manifests::api::{
     AppliedObject, ApplyManifestsInput, DeleteManifestsInput, DeleteManifestsOutput, DeleteOutcome,
     DeletedObject, Kind, ObjectName,
 };
-use anabranch_catalog::pipes::{Applied, ApplyOutcome};
+use anabranch_catalog::pipes::ApplyOutcome;
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
 use anabranch_client::{Kinesis, Operation};
-use anabranch_crds::manifest::ObjectParser;
+use anabranch_crds::manifest::{InvalidManifest, ObjectParser};
 use anabranch_crds::{Manifests, StreamConsumer};
 use anabranch_user_files::write_yaml;
 use anabranch_wire::ErrorKind;
@@ -27,7 +27,7 @@ use serde_json::Value;
 use self::owners::Owned;
 use crate::admin::{ServerArgs, wait_until_removed};
 use crate::confirmation::Confirmation;
-use crate::documents::{FileArgs, applied_line, title};
+use crate::documents::{FileArgs, title};
 use crate::kubectl::{Kubectl, gateway_namespace};
 use crate::objects;
 
@@ -115,14 +115,17 @@ struct Documents {
 
 impl Documents {
     /// `may_pass` says whether kubectl may get a document that the server does not take.
-    fn divide(manifests: &Manifests, may_pass: fn(&Value) -> bool) -> Result<Self, Failure> {
+    fn divide(
+        manifests: &Manifests,
+        kubectl: Option<Kubectl>,
+        may_pass: fn(&Value) -> bool,
+    ) -> Result<Self, Failure> {
         let documents = manifests.documents.clone();
         if documents.is_empty() {
             return Err(anyhow!("the files have no manifest").into());
         }
         documents.iter().try_for_each(check_namespace)?;
         documents.iter().try_for_each(check_name)?;
-        let kubectl = Kubectl::of_plugin();
         let mut for_server = Vec::new();
         let mut for_kubectl = Vec::new();
         let mut has_skipped = false;
@@ -231,10 +234,12 @@ impl Documents {
 }
 
 /// The kind of a document, or why a server does not take the document. Other projects have a kind `Queue` too.
-fn kind_of(document: &Value) -> Result<Kind, String> {
+fn kind_of(document: &Value) -> Result<Kind, InvalidManifest> {
     let kind: Kind = document["kind"].as_str().unwrap_or_default().parse()?;
     if !is_of_anabranch(document) && kind != Kind::ConfigMap {
-        return Err("its apiVersion is not of the group anabranch.dev".to_owned());
+        return Err(InvalidManifest::new(
+            "its apiVersion is not of the group anabranch.dev",
+        ));
     }
     Ok(kind)
 }
@@ -253,7 +258,7 @@ fn check_name(document: &Value) -> anyhow::Result<()> {
     else {
         return Ok(());
     };
-    let invalid = |reason: String| anyhow!("{}: {reason}", title(document));
+    let invalid = |reason: InvalidManifest| anyhow!("{}: {reason}", title(document));
     ObjectName::of(document).map_err(invalid)?;
     // The reader of the files has checked the other kinds. A misspelt `consumerName` would name another consumer.
     if kind == Kind::StreamConsumer {
@@ -294,28 +299,59 @@ fn path(kind: Kind, name: &str) -> String {
     format!("{}/{name}", kind.to_string().to_lowercase())
 }
 
+/// A line such as `pipe/orders created`.
+fn applied_line(object: &AppliedObject) -> String {
+    let outcome = match object.outcome {
+        ApplyOutcome::Created => "created",
+        ApplyOutcome::Changed => "changed",
+        ApplyOutcome::Unchanged => "unchanged",
+        ApplyOutcome::Unused => "not stored: no pipe uses it",
+    };
+    let port = object
+        .runtime_api_port
+        .map(|port| format!("; its Runtime API has the port {port}"));
+    let name = path(object.kind, &object.name);
+    format!("{name} {outcome}{}", port.unwrap_or_default())
+}
+
 pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     let manifests = args.files.read_checked()?;
-    let mut documents = Documents::divide(&manifests, |_| true)?;
-    let unchanged = documents.take_owned()?;
-    let input = ApplyManifestsInput {
-        manifests: documents.for_server.clone(),
-        dry_run: args.dry_run,
-        ..ApplyManifestsInput::default()
-    };
-    let note = if args.dry_run { " (dry run)" } else { "" };
+    let documents = Documents::divide(&manifests, Kubectl::of_plugin(), |_| true)?;
     let kinesis = args.server.connect().await?;
     if !args.dry_run {
-        losses::confirm_retentions(&kinesis, &input.manifests, &args.confirmation).await?;
+        losses::confirm_retentions(&kinesis, &documents.for_server, &args.confirmation).await?;
     }
-    for object in documents.without_skipped(send(&kinesis, &input).await?) {
-        let applied = Applied {
-            kind: object.kind.to_string().to_lowercase(),
-            name: object.name,
-            outcome: object.outcome,
-            runtime_api_port: object.runtime_api_port,
+    apply_documents(Some(&kinesis), &manifests, documents, args.dry_run).await
+}
+
+/// Applies manifests that are all pipes and Secrets. Only `kubectl` can do that without a `kinesis`.
+pub(crate) async fn apply_pipes(
+    kinesis: Option<&Kinesis>,
+    kubectl: Option<Kubectl>,
+    manifests: &Manifests,
+) -> Result<Outcome, Failure> {
+    let documents = Documents::divide(manifests, kubectl, |_| true)?;
+    apply_documents(kinesis, manifests, documents, false).await
+}
+
+async fn apply_documents(
+    kinesis: Option<&Kinesis>,
+    manifests: &Manifests,
+    mut documents: Documents,
+    dry_run: bool,
+) -> Result<Outcome, Failure> {
+    let unchanged = documents.take_owned()?;
+    let note = if dry_run { " (dry run)" } else { "" };
+    if let Some(kinesis) = kinesis {
+        let input = ApplyManifestsInput {
+            manifests: documents.for_server.clone(),
+            dry_run,
+            ..ApplyManifestsInput::default()
         };
-        print_line(&format!("{}{note}", applied_line(&applied)))?;
+        for object in documents.without_skipped(send(kinesis, &input).await?) {
+            print_line(&format!("{}{note}", applied_line(&object)))?;
+        }
+        warn_of_missing_streams(kinesis, manifests).await;
     }
     for document in &unchanged {
         let kind = document["kind"].as_str().unwrap_or_default().to_lowercase();
@@ -323,10 +359,8 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         print_line(&format!("{kind}/{name} unchanged{note}"))?;
     }
 
-    warn_of_missing_streams(&kinesis, &manifests).await;
-
     let mut arguments = vec!["apply"];
-    arguments.extend(args.dry_run.then_some("--dry-run=server"));
+    arguments.extend(dry_run.then_some("--dry-run=server"));
     documents.pass_others_on(&arguments)
 }
 
@@ -377,7 +411,8 @@ pub async fn diff(args: DiffArgs) -> Result<Outcome, Failure> {
 }
 
 async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
-    let mut documents = Documents::divide(&args.files.read_checked()?, |_| true)?;
+    let mut documents =
+        Documents::divide(&args.files.read_checked()?, Kubectl::of_plugin(), |_| true)?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
         dry_run: true,
@@ -425,7 +460,7 @@ fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
 
 pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     // The files may also have a Namespace or a volume claim, whose deletion loses more than this command announces.
-    let documents = Documents::divide(&args.files.read()?, is_of_anabranch)?;
+    let documents = Documents::divide(&args.files.read()?, Kubectl::of_plugin(), is_of_anabranch)?;
     documents.check_unowned()?;
     let mut outcome = Outcome::Done;
     let confirm = |planned: &[DeletedObject]| {
@@ -511,9 +546,30 @@ async fn names_in_api(kinesis: &Kinesis, documents: &[Value]) -> Result<Vec<Obje
                 .name
                 .into();
         }
-        names.push(ObjectName::of(&document).map_err(anyhow::Error::msg)?);
+        names.push(ObjectName::of(&document).map_err(anyhow::Error::new)?);
     }
     Ok(names)
+}
+
+/// Deletes a pipe of a single server, and waits until it has stopped.
+pub(crate) async fn delete_pipe(kinesis: &Kinesis, name: &str) -> Result<(), Failure> {
+    let input = DeleteManifestsInput {
+        objects: vec![ObjectName::new(Kind::Pipe, name)],
+        dry_run: false,
+    };
+    wait_until_gone(kinesis, call_delete(kinesis, &input).await?).await
+}
+
+/// Deletes the object of a cluster that `document` names.
+pub(crate) fn delete_with_kubectl(kubectl: Kubectl, document: Value) -> Result<Outcome, Failure> {
+    let documents = Documents {
+        for_server: Vec::new(),
+        for_kubectl: vec![document],
+        has_skipped: false,
+        kubectl: Some(kubectl),
+    };
+    documents.check_unowned()?;
+    documents.pass_others_on(&["delete", "--wait=false"])
 }
 
 async fn call_delete(

@@ -141,6 +141,7 @@ impl ArchiveController {
                 self.archives
                     .describe_archive(&due.stream, &shard, pod, check)
                     .await
+                    .map_err(|error| error.to_string())
             };
             match (shard.archive, answer) {
                 (None, Ok(None)) => return Ok(None),

@@ -232,11 +232,11 @@ impl Installation for ClusterInstallation {
                     shards,
                 };
                 let report = self.pods.upload_tail(&pod, &request).await;
-                let failed = |error: String| {
+                let failed = |error: anabranch_shard_api::PodCallError| {
                     request
                         .shards
                         .iter()
-                        .map(|shard| (shard.uid, Err(error.clone().into())))
+                        .map(|shard| (shard.uid, Err(error.to_string().into())))
                         .collect()
                 };
                 (pod, report.unwrap_or_else(failed))

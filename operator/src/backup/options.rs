@@ -138,14 +138,16 @@ impl BackupArgs {
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration =
-        Some(anabranch_user_files::parse_duration(text)?).filter(|duration| !duration.is_zero());
+        Some(anabranch_user_files::parse_duration(text).map_err(|error| error.to_string())?)
+            .filter(|duration| !duration.is_zero());
     duration.ok_or_else(|| "must be more than 0".to_owned())
 }
 
 /// Shard pods would not start with less.
 fn parse_local_retention(text: &str) -> Result<Duration, String> {
-    let duration = Some(anabranch_user_files::parse_duration(text)?)
-        .filter(|duration| *duration >= LOCAL_RETENTION_MIN);
+    let duration =
+        Some(anabranch_user_files::parse_duration(text).map_err(|error| error.to_string())?)
+            .filter(|duration| *duration >= LOCAL_RETENTION_MIN);
     duration.ok_or_else(|| "must be at least 1m".to_owned())
 }
 

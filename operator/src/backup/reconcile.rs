@@ -191,7 +191,7 @@ impl BackupController {
             for pod in pods {
                 questions.push(async move {
                     let answer = installation.pods.bucket_of(&pod).await;
-                    (pod, answer)
+                    (pod, answer.map_err(|error| error.to_string()))
                 });
             }
 

@@ -42,7 +42,7 @@ impl RestoredLogs {
                 .backup
                 .adopt_archived(target, end)
                 .await
-                .map_err(failed);
+                .map_err(|error| failed(error.to_string()));
         }
 
         if shard.status.is_closed() {
@@ -84,7 +84,7 @@ impl RestoredLogs {
             let replayed = self
                 .backup
                 .replay_state(target, replay, stream.encryption.as_ref());
-            return replayed.await.map_err(failed);
+            return replayed.await.map_err(|error| failed(error.to_string()));
         }
         let floor = shard.opened_at.unwrap_or(Timestamp::EPOCH);
         self.logs.activate(target, shard.epoch, floor).await

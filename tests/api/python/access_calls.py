@@ -78,7 +78,6 @@ OPTIONS = {
     "anabranch:DeleteManifests": {"Objects": []},
     "anabranch:FindOriginal": {"MirrorName": "other", "From": 0},
     "anabranch:GetManifests": {"Kind": "DataStream"},
-    "anabranch:ApplyPipes": {"Pipes": [], "Secrets": {}},
     "anabranch:DescribePositions": {"TargetOriginId": 0},
     "anabranch:DescribeShardStatus": {"ShardId": SHARD},
     "anabranch:ListPipeState": {"Prefixes": VALUES["Prefixes"]},
@@ -110,11 +109,6 @@ def listed(path: str, macro: str) -> list[str]:
 
 
 @functools.cache
-def admin_operations() -> list[str]:
-    return re.findall(r'=> "(anabranch:\w+)"', (DATAPLANE / "api/gateway/src/own_operations/pipe_catalog.rs").read_text())
-
-
-@functools.cache
 def operations() -> list[str]:
     """All but the one that issues credentials, which has no caller."""
     own = re.findall(r"(\w+): (?:Reads|Writes) {", (DATAPLANE / "api/gateway/src/own_operations/mod.rs").read_text())
@@ -124,7 +118,6 @@ def operations() -> list[str]:
         *(f"kinesis:{it}" for it in listed("model/wire/src/action.rs", "actions")),
         *(f"dynamodb:{it}" for it in listed("model/wire/src/dynamodb.rs", "operations")),
         *(f"anabranch:{it}" for it in own),
-        *admin_operations(),
         *others,
     ]
 
@@ -243,10 +236,6 @@ def table_addresses(operation: str, members: set[str], team: Team) -> Iterator[t
 
 
 def is_expected_to_pass(teams: Teams, who: Identity, call: Call) -> bool:
-    if call.operation in admin_operations():
-        # A caller who could delete a pipe that is not in the catalog learns that it is not there.
-        may_delete = is_allowed(who, "anabranch:WritePipeState", Resource("streams"), teams.policies)
-        return call.operation == "anabranch:DeletePipe" and may_delete
     return all(is_allowed(who, action, resource, teams.policies) for action, resource in call.needs)
 
 

@@ -12,7 +12,7 @@ from pipes.channels import server_with
 import pytest
 from botocore.credentials import Credentials
 
-from api.python.access_calls import admin_operations, calls, check, operations, service_model
+from api.python.access_calls import calls, check, operations, service_model
 from api.python.access_model import OTHER_ACCOUNT, Identity, Statement
 from api.python.access_roles import check_all_operations, check_roles, roles
 from api.python.access_teams import ROLE_SECRET, Client, Response, Teams
@@ -97,7 +97,7 @@ def client(server: Server, who: Identity) -> Client:
 def test_the_operations_of_all_dispatchers_are_found():
     of_kinesis = {it.removeprefix("kinesis:") for it in operations() if it.startswith("kinesis:")}
     assert of_kinesis == set(service_model("kinesis").operation_names)
-    some = {"dynamodb:Scan", "anabranch:UpdatePipe", "anabranch:ApplyPipes", "cloudwatch:PutMetricData", "sts:GetCallerIdentity"}
+    some = {"dynamodb:Scan", "anabranch:UpdatePipe", "cloudwatch:PutMetricData", "sts:GetCallerIdentity"}
     assert some <= set(operations())
 
 
@@ -121,7 +121,7 @@ def test_generated_keys_and_policies_decide_like_the_model(server, teams):
             team = rng.choice([teams.shop, teams.payroll] * 3 + teams.missing)
             call = rng.choice(calls(teams, operation, team) or calls(teams, operation, teams.payroll))
             service, name = operation.split(":")
-            if service in ("kinesis", "anabranch") and operation not in admin_operations() and rng.random() < 0.3:
+            if service in ("kinesis", "anabranch") and rng.random() < 0.3:
                 status, output = console.request("POST", name, call.body)
                 check(teams, who, call, Response(status, json.dumps(output)))
             else:
@@ -152,14 +152,12 @@ def test_no_operation_finds_an_internal_stream(teams):
 def test_every_change_leaves_an_audit_line(server, teams):
     reads = r":(Check|Describe|Find|Get|List|BatchGet|TransactGet|Query|Scan|Subscribe|Receive)"
     of_records = r":(PutRecord|PutMetricData|AcknowledgeQueueRecords|Update\w*QueueRecordsVisibility)"
-    expected = {it for it in operations() if not re.search(f"{reads}|{of_records}", it) or it == "anabranch:GetPipes"}
+    expected = {it for it in operations() if not re.search(f"{reads}|{of_records}", it)}
     expected.add("anabranch:ListDeadLetters")
     audited = client(server, AUDITED)
     for operation in operations():
         call = calls(teams, operation, teams.shop)[0]
-        # A pipe that is not in the catalog is not found, and nothing changes.
-        body = {"PipeName": teams.admin.call("anabranch:ListPipes")["Pipes"][0]["PipeName"]} if "DeletePipe" in operation else {}
-        audited.send(operation, call.body | body)
+        audited.send(operation, call.body)
         teams.repair(teams.shop)
 
     def logged() -> set[str]:

@@ -17,12 +17,23 @@ pub struct Credentials {
     pub session_token: Option<String>,
 }
 
+/// Why the user has no credentials.
+#[derive(Debug, thiserror::Error)]
+pub enum NoCredentials {
+    #[error("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")]
+    NoSecret,
+    #[error("cannot read {}: {cause}", path.display())]
+    Unreadable { path: PathBuf, cause: io::Error },
+    #[error("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")]
+    NotFound,
+}
+
 impl Credentials {
     /// Finds the credentials. With `loopback`, missing credentials are replaced by placeholders.
     pub fn discover(
         environment: impl Fn(&str) -> Option<String>,
         loopback: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NoCredentials> {
         let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
         match (
             variable("AWS_ACCESS_KEY_ID"),
@@ -36,9 +47,7 @@ impl Credentials {
                     session_token,
                 });
             }
-            (Some(_), None) => {
-                return Err("AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not".to_owned());
-            }
+            (Some(_), None) => return Err(NoCredentials::NoSecret),
             _ => {}
         }
         let profile = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
@@ -49,8 +58,8 @@ impl Credentials {
         let file = path.and_then(|path| match read_text(&path, FILE_BYTES_MAX) {
             Ok(text) => Some(text),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(error) => {
-                unreadable = Some(format!("cannot read {}: {error}", path.display()));
+            Err(cause) => {
+                unreadable = Some(NoCredentials::Unreadable { path, cause });
                 None
             }
         });
@@ -60,14 +69,11 @@ impl Credentials {
         if loopback {
             return Ok(Self::placeholder());
         }
-        Err(unreadable.unwrap_or_else(|| {
-            "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE"
-                .to_owned()
-        }))
+        Err(unreadable.unwrap_or(NoCredentials::NotFound))
     }
 
     /// Emulators and `--allow-anonymous` accept any credentials, but refuse a request without a signature.
-    pub(crate) fn placeholder() -> Self {
+    pub fn placeholder() -> Self {
         Self {
             access_key_id: "anabranch".to_owned(),
             secret_access_key: "anabranch".to_owned(),
@@ -157,6 +163,7 @@ mod tests {
         assert!(
             Credentials::discover(|_| None, false)
                 .expect_err("none")
+                .to_string()
                 .contains("AWS_ACCESS_KEY_ID")
         );
     }

@@ -32,7 +32,7 @@ impl Endpoint {
     pub fn discover(
         flag: Option<&Endpoint>,
         environment: impl Fn(&str) -> Option<String>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, InvalidEndpoint> {
         if let Some(endpoint) = flag {
             return Ok(endpoint.clone());
         }
@@ -40,7 +40,9 @@ impl Endpoint {
             .into_iter()
             .find_map(|name| Some((name, environment(name).filter(|value| !value.is_empty())?)))
         {
-            Some((name, value)) => value.parse().map_err(|reason| format!("{name}: {reason}")),
+            Some((name, value)) => value
+                .parse()
+                .map_err(|reason| InvalidEndpoint::InVariable(name, Box::new(reason))),
             None => DEFAULT_URL.parse(),
         }
     }
@@ -97,22 +99,35 @@ impl Scheme {
     }
 }
 
-impl FromStr for Endpoint {
-    type Err = String;
+/// Why a text names no endpoint.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidEndpoint {
+    #[error("`{0}` is not a URL such as {DEFAULT_URL}")]
+    NoUrl(String),
+    #[error("`{0}` must begin with http:// or https://")]
+    Scheme(String),
+    #[error("`{0}` has no host")]
+    NoHost(String),
+    #[error("{0}: {1}")]
+    InVariable(&'static str, Box<Self>),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Endpoint {
+    type Err = InvalidEndpoint;
+
+    fn from_str(text: &str) -> Result<Self, InvalidEndpoint> {
         let uri: http::Uri = text
             .parse()
-            .map_err(|_| format!("`{text}` is not a URL such as {DEFAULT_URL}"))?;
+            .map_err(|_| InvalidEndpoint::NoUrl(text.to_owned()))?;
         let scheme = match uri.scheme_str() {
             Some("http") => Scheme::Http,
             Some("https") => Scheme::Https,
-            _ => return Err(format!("`{text}` must begin with http:// or https://")),
+            _ => return Err(InvalidEndpoint::Scheme(text.to_owned())),
         };
         let host = uri
             .host()
             .filter(|host| !host.is_empty())
-            .ok_or_else(|| format!("`{text}` has no host"))?;
+            .ok_or_else(|| InvalidEndpoint::NoHost(text.to_owned()))?;
         let host = host
             .trim_start_matches('[')
             .trim_end_matches(']')

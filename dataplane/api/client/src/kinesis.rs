@@ -79,12 +79,6 @@ impl Operation {
     pub const DISCARD_DEAD_LETTERS: Self = Self::own("DiscardDeadLetters");
     /// Returns what the pipes do.
     pub const LIST_PIPES: Self = Self::own("ListPipes");
-    /// Creates or changes pipes of a single server.
-    pub const APPLY_PIPES: Self = Self::own("ApplyPipes");
-    /// Deletes a pipe that was applied to a single server.
-    pub const DELETE_PIPE: Self = Self::own("DeletePipe");
-    /// Returns the manifests of a single server's pipes.
-    pub const GET_PIPES: Self = Self::own("GetPipes");
     /// Creates or changes objects of any kind, or shows what would change.
     pub const APPLY_MANIFESTS: Self = Self::own("ApplyManifests");
     /// Returns the manifests of the objects of one kind.
@@ -181,7 +175,7 @@ impl Kinesis {
         endpoint: Endpoint,
         region: &str,
         credentials: Credentials,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, trust::TrustError> {
         let tls = match endpoint.scheme() {
             Scheme::Http => None,
             Scheme::Https => Some(trust::tls_config(None)?),

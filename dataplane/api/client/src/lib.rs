@@ -97,8 +97,8 @@ mod trust;
 pub use address::StreamAddress;
 pub use call_error::CallError;
 pub use consumer::RegisteredConsumer;
-pub use credentials::Credentials;
-pub use endpoint::{Endpoint, Scheme};
+pub use credentials::{Credentials, NoCredentials};
+pub use endpoint::{Endpoint, InvalidEndpoint, Scheme};
 pub use format::{FormatError, FormatQuery};
 pub use kinesis::{KeyOrder, Kinesis, Operation, PendingResponse};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
@@ -112,4 +112,4 @@ pub use stream_reader::{
 };
 pub use streams::{STATUS_POLL_INTERVAL, list_shards, stream_summary, wait_until_active};
 pub use subscription::{Subscription, SubscriptionEnd};
-pub use trust::{server_verifier, tls_config};
+pub use trust::{TrustError, server_verifier, tls_config};

@@ -13,7 +13,7 @@ use crate::{Endpoint, Route, Scheme, trust};
 pub async fn read_page(endpoint: &Endpoint, path: &str, bytes_max: usize) -> anyhow::Result<Bytes> {
     let tls = match endpoint.scheme() {
         Scheme::Http => None,
-        Scheme::Https => Some(trust::tls_config(None).map_err(anyhow::Error::msg)?),
+        Scheme::Https => Some(trust::tls_config(None)?),
     };
     let route = Route::of_command(endpoint);
     let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1, route);

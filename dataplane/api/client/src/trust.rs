@@ -21,15 +21,25 @@ const SYSTEM_BUNDLES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
+/// Why no certificate authority can be trusted.
+#[derive(Debug, thiserror::Error)]
+pub enum TrustError {
+    #[error("no system certificate authorities found: set --ca-cert FILE")]
+    NoSystemBundle,
+    #[error("{}: {reason}", path.display())]
+    File { path: PathBuf, reason: String },
+}
+
 /// Creates a TLS configuration that trusts the authorities in `bundle`, or in the system's bundle.
-pub fn tls_config(bundle: Option<&Path>) -> Result<Arc<ClientConfig>, String> {
+pub fn tls_config(bundle: Option<&Path>) -> Result<Arc<ClientConfig>, TrustError> {
     let path = match bundle {
         Some(path) => path.to_owned(),
-        None => {
-            system_bundle().ok_or("no system certificate authorities found: set --ca-cert FILE")?
-        }
+        None => system_bundle().ok_or(TrustError::NoSystemBundle)?,
     };
-    let in_file = |reason: &dyn std::fmt::Display| format!("{}: {reason}", path.display());
+    let in_file = |reason: &dyn std::fmt::Display| TrustError::File {
+        path: path.clone(),
+        reason: reason.to_string(),
+    };
     let pem = read_pem(&path).map_err(|error| in_file(&error))?;
     let trusted = CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<Vec<_>, _>>()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::pipes::PipeCatalog;
+use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_catalog::{Catalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::{ConsumerLag, LagCache, PositionCache, measure};
@@ -43,7 +43,7 @@ pub struct Services {
     /// What the operator, the autoscaler and the backup report.
     pub status: Arc<dyn StatusSource>,
     /// The pipes of a single server. `None` in a cluster, where the admission policy has to see the author of a pipe.
-    pub pipes: Option<Arc<dyn PipeCatalog>>,
+    pub pipes: Option<Arc<LocalPipeCatalog>>,
     /// The schemas of streams. `None` in a simulation, which has no `ConfigMap`s.
     pub formats: Option<Formats>,
     /// `None` if the installation has turned channels off.

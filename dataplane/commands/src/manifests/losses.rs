@@ -68,7 +68,7 @@ pub(super) fn check_retained(
     planned: &[DeletedObject],
 ) -> Result<(), Failure> {
     for document in documents.iter().filter(|it| is_retained(it)) {
-        let stream = ObjectName::of(document).map_err(anyhow::Error::msg)?;
+        let stream = ObjectName::of(document).map_err(anyhow::Error::new)?;
         if existing(planned).any(|object| object.kind == stream.kind && object.name == stream.name)
         {
             let name = stream.name;

@@ -35,7 +35,7 @@ pub(super) fn owned(kubectl: &Kubectl, documents: &[Value]) -> anyhow::Result<Ve
         got.status.success(),
         "`kubectl get` failed, so the owners of the objects are unknown"
     );
-    let objects = objects_in(&got.output)?;
+    let objects = got.objects()?;
     let with_owner = checked.into_iter().filter_map(|document| {
         let object = objects.iter().find(|object| {
             object["kind"] == document["kind"]
@@ -66,14 +66,4 @@ fn run(kubectl: &Kubectl, arguments: &[&str], documents: &[Value]) -> anyhow::Re
     let deadline = Instant::now() + kubectl::TIMEOUT;
     let with_file = [arguments, &["--filename", "-"]].concat();
     kubectl.read(&with_file, kubectl::list_of(documents), deadline)
-}
-
-/// kubectl prints nothing, one object, or a list.
-fn objects_in(output: &[u8]) -> serde_json::Result<Vec<Value>> {
-    if output.trim_ascii().is_empty() {
-        return Ok(Vec::new());
-    }
-    let printed: Value = serde_json::from_slice(output)?;
-    let items = printed["items"].as_array().cloned();
-    Ok(items.unwrap_or_else(|| vec![printed]))
 }

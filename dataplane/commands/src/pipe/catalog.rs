@@ -1,31 +1,33 @@
-//! `anabranch pipe apply`, `get`, `list` and `delete`: the pipes of a single server, or of a namespace.
+//! `anabranch pipe apply`, `get`, `list` and `delete`: views of the verbs for manifests, which see only pipes and their Secrets.
 
 use std::sync::Arc;
+use std::time::Instant;
 
-use anabranch_catalog::manifests::api::{Kind, ObjectName};
-use anabranch_catalog::pipes::api::{
-    ApplyPipesInput, ApplyPipesOutput, DeletePipeInput, GetPipesOutput, PipeManifest,
-};
-use anabranch_catalog::pipes::{ApplyOutcome, PipeCatalog as _};
-use anabranch_catalog_kube::Pipes;
-use anabranch_client::Operation;
+use anabranch_catalog::manifests::api::Kind;
+use anabranch_catalog::pipes::portable;
+use anabranch_client::Kinesis;
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, print_json, print_line, print_message,
 };
 use anabranch_pipes::PipeState;
 use anabranch_wire::ErrorKind;
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::admin::{ServerArgs, status_of_pipes, wait_until_removed};
+use crate::admin::{ServerArgs, status_of_pipes};
 use crate::confirmation::Confirmation;
-use crate::documents::{FileArgs, applied_line, print_manifest, title};
+use crate::documents::{FileArgs, print_manifest, title};
+use crate::kubectl::{self, Kubectl};
 use crate::table::pipe_table;
+use crate::{manifests, objects};
+
+/// The annotation in which kubectl keeps a copy of the manifest.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 #[derive(Debug, Args)]
 struct CatalogArgs {
-    /// Use the Pipe objects of this Kubernetes namespace, with the permissions of your kubeconfig
+    /// Use the Pipe objects of this Kubernetes namespace, through kubectl
     #[arg(long, value_name = "NAME")]
     namespace: Option<String>,
     #[command(flatten)]
@@ -66,112 +68,87 @@ pub(super) struct DeleteArgs {
     catalog: CatalogArgs,
 }
 
-/// The catalog of the Pipe objects in a Kubernetes namespace.
-async fn pipe_objects_in(namespace: &str) -> Result<Pipes, Failure> {
-    let client = anabranch_catalog_kube::connect()
-        .await
-        .map_err(|error| anyhow!("connect to Kubernetes: {error}"))?;
-    Ok(Pipes::new(&client, namespace))
-}
-
-/// `apply -f` refuses an object that has an owner. `pipe apply` and `pipe delete` only warn, because scripts use them on such objects.
-async fn warn_of_owner(catalog: &Pipes, object: &ObjectName) {
-    match catalog.owner(object).await {
-        Ok(None) => {}
-        Ok(Some(owner)) => print_message(&format!(
-            "warning: {object} is managed by {owner}, which may undo this change: change it there"
-        )),
-        Err(error) => print_message(&format!(
-            "warning: the owner of {object} is unknown: {error}"
-        )),
+impl CatalogArgs {
+    /// `None` if the pipes are those of a single server.
+    fn kubectl(&self) -> Option<Kubectl> {
+        let named = self.namespace.as_deref().map(Kubectl::in_namespace);
+        named.or_else(Kubectl::of_plugin)
     }
 }
 
+/// The Pipe objects of a cluster: all, or at most the one with the name.
+fn pipe_objects(kubectl: &Kubectl, name: Option<&str>) -> anyhow::Result<Vec<Value>> {
+    let mut arguments = vec![
+        "get",
+        "--output=json",
+        "--ignore-not-found",
+        "--",
+        "pipes.anabranch.dev",
+    ];
+    arguments.extend(name);
+    let deadline = Instant::now() + kubectl::TIMEOUT;
+    let got = kubectl.read(&arguments, String::new(), deadline)?;
+    ensure!(got.status.success(), "`kubectl get pipes` failed");
+    Ok(got.objects()?)
+}
+
+fn no_pipe(name: &str) -> Failure {
+    anyhow!("no pipe {name}: `anabranch pipe list` lists the pipes").into()
+}
+
 pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
-    let manifests = args.files.read_checked()?;
+    let mut manifests = args.files.read_checked()?;
     if manifests.pipes.is_empty() && manifests.secrets.is_empty() {
         return Err(Failure::usage(
             "the files have no Pipe and no Secret: `anabranch apply -f` takes every kind",
         ));
     }
     // Scripts rely on this command to leave streams alone. A manifest could shorten their retention.
-    for document in &manifests.documents {
-        if document["kind"] != "Pipe" && document["kind"] != "Secret" {
-            print_message(&format!(
-                "warning: {} skipped: not a Pipe or a Secret. `anabranch apply -f` takes every kind",
-                title(document)
-            ));
-        }
+    let is_other = |it: &mut Value| it["kind"] != "Pipe" && it["kind"] != "Secret";
+    for document in manifests.documents.extract_if(.., is_other) {
+        print_message(&format!(
+            "warning: {} skipped: not a Pipe or a Secret. `anabranch apply -f` takes every kind",
+            title(&document)
+        ));
     }
+    manifests.streams.clear();
 
-    let pipes = manifests.pipe_objects;
-    let secrets = manifests.secrets;
-    let applied = if let Some(namespace) = &args.catalog.namespace {
-        let catalog = pipe_objects_in(namespace).await?;
-        let applied = catalog
-            .apply(pipes, secrets)
-            .await
-            .map_err(anyhow::Error::msg)?;
-        for object in &applied {
-            if object.outcome == ApplyOutcome::Changed {
-                let kind = if object.kind == "pipe" {
-                    Kind::Pipe
-                } else {
-                    Kind::Secret
-                };
-                warn_of_owner(&catalog, &ObjectName::new(kind, &object.name)).await;
-            }
-        }
-        applied
-    } else {
-        let server = &args.catalog.server;
-        let pipes = pipes.iter().map(|pipe| json!(pipe)).collect();
-        let admin = server.connect_as_admin()?;
-        let input = ApplyPipesInput { pipes, secrets };
-        let output: ApplyPipesOutput = admin
-            .call(Operation::APPLY_PIPES, &input)
-            .await
-            .map_err(|error| server.explain(error))?;
-        output.applied
+    let kinesis = match args.catalog.namespace {
+        Some(_) => None,
+        None => Some(args.catalog.server.connect().await?),
     };
-    for applied in &applied {
-        print_line(&applied_line(applied))?;
-    }
-    Ok(Outcome::Done)
+    manifests::apply_pipes(kinesis.as_ref(), args.catalog.kubectl(), &manifests).await
 }
 
 pub(super) async fn get(args: GetArgs) -> Result<Outcome, Failure> {
-    let mut pipes: Vec<PipeManifest> = if let Some(namespace) = &args.catalog.namespace {
-        let listed = pipe_objects_in(namespace)
-            .await?
-            .list()
-            .await
-            .map_err(anyhow::Error::msg)?;
-        listed.iter().map(Into::into).collect()
-    } else {
-        let server = &args.catalog.server;
-        let admin = server.connect_as_admin()?;
-        let output: GetPipesOutput = admin
-            .call(Operation::GET_PIPES, &json!({}))
-            .await
-            .map_err(|error| server.explain(error))?;
-        output.pipes
+    let name = args.pipe.as_deref();
+    let Some(kubectl) = args.catalog.kubectl() else {
+        let kinesis = args.catalog.server.connect().await?;
+        return match (objects::print(&kinesis, Kind::Pipe, name).await, name) {
+            (Err(Failure::Call(error)), Some(name))
+                if error.is(ErrorKind::ResourceNotFoundException) =>
+            {
+                Err(no_pipe(name))
+            }
+            (printed, _) => printed,
+        };
     };
-    if let Some(name) = &args.pipe {
-        pipes.retain(|pipe| pipe.pipe_name == *name);
-        if pipes.is_empty() {
-            return Err(anyhow!("no pipe {name}: `anabranch pipe list` lists the pipes").into());
-        }
+    let objects = pipe_objects(&kubectl, name)?;
+    if let Some(name) = name.filter(|_| objects.is_empty()) {
+        return Err(no_pipe(name));
     }
-
     let mut outcome = Outcome::Done;
-    for pipe in pipes {
-        if let Some(error) = pipe.error {
-            print_message(&format!("{}: {error}", pipe.pipe_name));
-            outcome = Outcome::Partly;
+    for mut object in objects {
+        if let Some(Value::Object(annotations)) = object.pointer_mut("/metadata/annotations") {
+            annotations.remove(LAST_APPLIED);
         }
-        if let Some(manifest) = pipe.manifest {
-            print_manifest(&manifest, None)?;
+        let title = title(&object);
+        match serde_json::from_value(object) {
+            Ok(pipe) => print_manifest(&json!(portable(&pipe)), None)?,
+            Err(error) => {
+                print_message(&format!("{title}: this release cannot read it: {error}"));
+                outcome = Outcome::Partly;
+            }
         }
     }
     Ok(outcome)
@@ -191,34 +168,36 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let pipe = &args.pipe;
     args.confirmation
         .require(&format!("delete the pipe {pipe} with its position?"))?;
-    if let Some(namespace) = &args.catalog.namespace {
-        let catalog = pipe_objects_in(namespace).await?;
-        warn_of_owner(&catalog, &ObjectName::new(Kind::Pipe, pipe)).await;
-        catalog
-            .delete(pipe.clone())
-            .await
-            .map_err(anyhow::Error::msg)?;
-        print_line(&format!("{pipe} is deleted, and stops within seconds"))?;
-        return Ok(Outcome::Done);
+    if let Some(kubectl) = args.catalog.kubectl() {
+        if let Some(object) = pipe_objects(&kubectl, Some(pipe))?.pop() {
+            return manifests::delete_with_kubectl(kubectl, object);
+        }
+        if args.catalog.namespace.is_some() {
+            return Err(no_pipe(pipe));
+        }
     }
 
     let kinesis = args.catalog.server.connect().await?;
-    let input = DeletePipeInput {
-        pipe_name: pipe.clone(),
-    };
-    let deleted: Result<Value, _> = kinesis.call(Operation::DELETE_PIPE, &input).await;
-    match deleted {
-        Ok(_) => wait_until_removed(&kinesis, pipe).await?,
-        // The pipe was not applied to the server, so the server has only its position.
-        Err(error)
-            if error.is(ErrorKind::ResourceNotFoundException)
-                || error.is(ErrorKind::UnknownOperationException) =>
-        {
-            let state = PipeState::new(Arc::new(kinesis));
-            state.delete_pipe(pipe).await.map_err(anyhow::Error::new)?;
-        }
-        Err(error) => return Err(error.into()),
+    if is_applied(&kinesis, pipe).await? {
+        manifests::delete_pipe(&kinesis, pipe).await?;
+    } else {
+        // The server has only its position.
+        let state = PipeState::new(Arc::new(kinesis));
+        state.delete_pipe(pipe).await.map_err(anyhow::Error::new)?;
     }
     print_line(&format!("{pipe} is deleted"))?;
     Ok(Outcome::Done)
+}
+
+/// Whether the server has the manifest of a pipe. The gateway of a cluster has none, and says so with a `ValidationException`.
+async fn is_applied(kinesis: &Kinesis, pipe: &str) -> Result<bool, Failure> {
+    match objects::list(kinesis, Kind::Pipe, Some(pipe)).await {
+        Ok(_) => Ok(true),
+        Err(error) => match error.kind() {
+            Some(ErrorKind::ResourceNotFoundException | ErrorKind::ValidationException) => {
+                Ok(false)
+            }
+            _ => Err(objects::explain(error)),
+        },
+    }
 }

@@ -46,7 +46,7 @@ pub(super) struct ReceiveArgs {
 }
 
 fn parse_visibility(text: &str) -> Result<Duration, String> {
-    let time = parse_duration(text)?;
+    let time = parse_duration(text).map_err(|error| error.to_string())?;
     if time > VISIBILITY_MAX {
         return Err("at most 12h".to_owned());
     }

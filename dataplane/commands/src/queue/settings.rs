@@ -73,7 +73,7 @@ struct SettingArgs {
 
 /// Parses a visibility timeout into seconds.
 fn parse_visibility_timeout(text: &str) -> Result<i32, String> {
-    let timeout = parse_duration(text)?;
+    let timeout = parse_duration(text).map_err(|error| error.to_string())?;
     i32::try_from(timeout.as_secs())
         .ok()
         .filter(|_| timeout.subsec_nanos() == 0 && timeout <= Duration::from_hours(12))

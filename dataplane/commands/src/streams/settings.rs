@@ -21,7 +21,7 @@ pub(super) const PROVISIONED: &str = "PROVISIONED";
 
 /// Parses a retention period into hours.
 pub(super) fn parse_retention(text: &str) -> Result<i32, String> {
-    let period = parse_duration(text)?;
+    let period = parse_duration(text).map_err(|error| error.to_string())?;
     let hours = period.as_secs() / 3_600;
     i32::try_from(hours)
         .ok()

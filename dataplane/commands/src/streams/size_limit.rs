@@ -29,7 +29,8 @@ pub(super) enum Policy {
 }
 
 fn parse_size(text: &str) -> Result<u64, String> {
-    let bytes = Some(parse_bytes(text)?).filter(|bytes| *bytes >= 1 << 20);
+    let bytes = Some(parse_bytes(text).map_err(|error| error.to_string())?)
+        .filter(|bytes| *bytes >= 1 << 20);
     bytes.ok_or_else(|| "use at least 1MiB".to_owned())
 }
 

@@ -89,7 +89,7 @@ pub(super) async fn collect(
 
 fn connect(client: &ClientArgs, gateway: &Gateway) -> Result<Kinesis, Failure> {
     let mut client = client.clone();
-    client.endpoint_url = Some(gateway.endpoint.parse().map_err(Failure::Usage)?);
+    client.endpoint_url = Some(gateway.endpoint.parse().map_err(Failure::usage)?);
     let kinesis = client.connect()?;
     if let Some(credentials) = &gateway.credentials {
         kinesis.replace_credentials(credentials.clone());

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use anabranch_crds::manifest::config_map_files;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 
-use super::with_causes;
 use crate::pipes::text_entries;
 
 type Entries = BTreeMap<String, String>;
@@ -25,17 +24,13 @@ impl NamedObjects {
         }
     }
 
-    pub async fn secret(&self, name: &str) -> Result<Option<Entries>, String> {
+    pub async fn secret(&self, name: &str) -> Result<Option<Entries>, kube::Error> {
         let found = self.secrets.get_opt(name).await;
-        Ok(found
-            .map_err(|error| with_causes(&error))?
-            .map(text_entries))
+        Ok(found?.map(text_entries))
     }
 
-    pub async fn config_map(&self, name: &str) -> Result<Option<Entries>, String> {
+    pub async fn config_map(&self, name: &str) -> Result<Option<Entries>, kube::Error> {
         let found = self.config_maps.get_opt(name).await;
-        Ok(found
-            .map_err(|error| with_causes(&error))?
-            .map(config_map_files))
+        Ok(found?.map(config_map_files))
     }
 }

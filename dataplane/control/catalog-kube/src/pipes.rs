@@ -1,23 +1,16 @@
 //! The pipes of a namespace as a [`PipeCatalog`], with the Secrets that they use and their status.
-//!
-//! Invariant: each change is a request with the client's own identity, so the admission policy checks that identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anabranch_catalog::manifests::api::{Kind, ObjectName};
-use anabranch_catalog::pipes::api::portable;
-use anabranch_catalog::pipes::{
-    Applied, ApplyOutcome, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver,
-};
+use anabranch_catalog::pipes::{PipeCatalog, PipeCatalogError, PipeObject, PipeObserver};
 use anabranch_crds::condition::{ConditionUpdate, kstatus, record};
 use anabranch_crds::desired_pipe::MANAGED_MARK;
 use anabranch_crds::{DesiredPipe, Pipe, PipeStatus, Secrets, Time};
 use futures_util::future::BoxFuture;
-use k8s_openapi::ByteString;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::watcher::Config;
 use kube::{Resource as _, ResourceExt as _};
@@ -34,8 +27,6 @@ use crate::owner::owner_of;
 /// How long a changed Secret may go unnoticed. Only Secrets that a pipe names are read, so a watch of all is not possible.
 const SECRET_INTERVAL: Duration = Duration::from_secs(10);
 const BACKOFF: Duration = Duration::from_secs(1);
-const CONFLICTS_MAX: usize = 5;
-const FIELD_MANAGER: &str = "anabranch";
 
 /// Access to the pipes of one namespace.
 #[derive(Clone)]
@@ -54,18 +45,6 @@ impl Pipes {
             secrets: kube::Api::namespaced(client.clone(), namespace),
             reviews: kube::Api::all(client.clone()),
         }
-    }
-
-    /// The tool that manages a Secret, or else a pipe. A missing object has none.
-    pub async fn owner(&self, object: &ObjectName) -> Result<Option<String>, PipeCatalogError> {
-        let owner = if object.kind == Kind::Secret {
-            let secret = self.secrets.get_metadata_opt(&object.name).await;
-            secret.map(|found| found.as_ref().and_then(owner_of))
-        } else {
-            let pipe = self.objects.get_metadata_opt(&object.name).await;
-            pipe.map(|found| found.as_ref().and_then(owner_of))
-        };
-        owner.map_err(catalog_error)
     }
 
     /// The UID of the client's `ServiceAccount`. A restore of the namespace changes it together with the UIDs of all pipes, so
@@ -134,50 +113,6 @@ impl Pipes {
         Ok(secrets)
     }
 
-    async fn apply_secret(
-        &self,
-        name: &str,
-        entries: BTreeMap<String, String>,
-    ) -> Result<Applied, kube::Error> {
-        let data = entries
-            .into_iter()
-            .map(|(key, text)| (key, ByteString(text.into_bytes())));
-        let mut secret = Secret::default();
-        secret.metadata.name = Some(name.to_owned());
-        secret.data = Some(data.collect());
-        let before = self.secrets.get_opt(name).await?;
-        let params = PatchParams::apply(FIELD_MANAGER).force();
-        let after = self
-            .secrets
-            .patch(name, &params, &Patch::Apply(&secret))
-            .await?;
-        let outcome = ApplyOutcome::of(before.map(|it| it.data), &after.data);
-        Ok(Applied::new("secret", name, outcome))
-    }
-
-    /// Replaces the whole spec. A server-side apply would keep the fields that kubectl has set.
-    async fn apply_pipe(&self, pipe: &Pipe) -> Result<Applied, kube::Error> {
-        let name = pipe.name_any();
-        let params = PostParams::default();
-        let Some(before) = self.objects.get_opt(&name).await? else {
-            self.objects.create(&params, &portable(pipe)).await?;
-            return Ok(Applied::new("pipe", &name, ApplyOutcome::Created));
-        };
-        let mut after = before.clone();
-        after.spec.clone_from(&pipe.spec);
-        for (key, value) in pipe.labels() {
-            after.labels_mut().insert(key.clone(), value.clone());
-        }
-        for (key, value) in pipe.annotations() {
-            after.annotations_mut().insert(key.clone(), value.clone());
-        }
-        if after == before {
-            return Ok(Applied::new("pipe", &name, ApplyOutcome::Unchanged));
-        }
-        self.objects.replace(&name, &params, &after).await?;
-        Ok(Applied::new("pipe", &name, ApplyOutcome::Changed))
-    }
-
     /// Writes what has changed in the status of a pipe. Returns the new status. `status` has its fields without the conditions
     /// and the lag.
     pub async fn write_status(
@@ -240,43 +175,6 @@ impl PipeCatalog for Pipes {
 
     fn follow<'a>(&'a self, observer: PipeObserver<'a>) -> BoxFuture<'a, ()> {
         Box::pin(self.watch(observer))
-    }
-
-    /// One object after the other, Secrets first. After an error, the earlier ones stay applied.
-    fn apply(
-        &self,
-        pipes: Vec<Pipe>,
-        secrets: Secrets,
-    ) -> BoxFuture<'_, Result<Vec<Applied>, PipeCatalogError>> {
-        Box::pin(async move {
-            let mut applied = Vec::new();
-            for (name, entries) in secrets {
-                let result = self.apply_secret(&name, entries).await;
-                applied.push(result.map_err(catalog_error)?);
-            }
-            for pipe in &pipes {
-                let mut result = self.apply_pipe(pipe).await;
-                // The worker writes the status at any time.
-                for _ in 0..CONFLICTS_MAX {
-                    if matches!(&result, Err(kube::Error::Api(status)) if status.code == 409) {
-                        result = self.apply_pipe(pipe).await;
-                    }
-                }
-                applied.push(result.map_err(catalog_error)?);
-            }
-            Ok(applied)
-        })
-    }
-
-    fn delete(&self, name: String) -> BoxFuture<'_, Result<(), PipeCatalogError>> {
-        Box::pin(async move {
-            match self.guarded.delete(&name, &DeleteParams::default()).await {
-                Err(kube::Error::Api(status)) if status.code == 404 => {
-                    Err(PipeCatalogError::NotFound(name))
-                }
-                deleted => deleted.map(drop).map_err(catalog_error),
-            }
-        })
     }
 
     fn uid_scope(&self) -> BoxFuture<'_, Result<Option<String>, PipeCatalogError>> {

@@ -35,9 +35,17 @@ pub enum FilterVerdict {
     Unreadable,
 }
 
+/// A pattern that no filter can have.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{pattern}: {reason}")]
+pub struct InvalidPattern {
+    pattern: String,
+    reason: String,
+}
+
 impl Filter {
     /// Parses the patterns of a manifest. The error says what is wrong in which of them.
-    pub fn parse(patterns: &[Value]) -> Result<Self, String> {
+    pub fn parse(patterns: &[Value]) -> Result<Self, InvalidPattern> {
         let parse = |pattern: &Value| {
             if !names_only_data(pattern) {
                 return Err(NO_PATTERN.to_owned());
@@ -46,7 +54,12 @@ impl Filter {
         };
         let patterns = patterns
             .iter()
-            .map(|pattern| parse(pattern).map_err(|reason| format!("{pattern}: {reason}")))
+            .map(|pattern| {
+                parse(pattern).map_err(|reason| InvalidPattern {
+                    pattern: pattern.to_string(),
+                    reason,
+                })
+            })
             .collect::<Result<_, _>>()?;
         Ok(Self { patterns })
     }

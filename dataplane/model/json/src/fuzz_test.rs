@@ -17,7 +17,7 @@ const RECORDS: [&str; 2] = [
 
 fn filter(pattern: &[u8]) -> Result<Filter, String> {
     let pattern: Value = serde_json::from_slice(pattern).map_err(|error| error.to_string())?;
-    Filter::parse(&[pattern])
+    Filter::parse(&[pattern]).map_err(|error| error.to_string())
 }
 
 #[test]

@@ -12,7 +12,7 @@ mod node;
 mod number;
 mod parser;
 
-pub use filter::{Filter, FilterVerdict, lower_case};
+pub use filter::{Filter, FilterVerdict, InvalidPattern, lower_case};
 pub use node::{Kind, Node, write_string};
 pub use number::Number;
 pub use parser::{Document, JsonError, Tape};

@@ -15,8 +15,17 @@ pub const STATE_BYTES_MAX: usize = 256 << 20;
 const VALUES_MAX: usize = 600_000;
 const OBJECTS_MAX: usize = 200_000;
 
+/// The limit that a request exceeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Exceeded {
+    #[error("an entry may have {ENTRY_BYTES_MAX} bytes")]
+    EntryBytes,
+    #[error("a request may have {VALUES_MAX} JSON values, of which {OBJECTS_MAX} may be objects")]
+    Values,
+}
+
 /// Counts the parts of a request. What is not JSON passes: the decoder names the error, and limits the depth to 128.
-pub fn check(body: &[u8]) -> Result<(), String> {
+pub fn check(body: &[u8]) -> Result<(), Exceeded> {
     let mut values = 0;
     let mut objects = 0;
     let mut depth = 0;
@@ -41,12 +50,10 @@ pub fn check(body: &[u8]) -> Result<(), String> {
         }
         // The end of the request counts with the last entry.
         if entry_bytes > ENTRY_BYTES_MAX + "}}".len() {
-            return Err(format!("an entry may have {ENTRY_BYTES_MAX} bytes"));
+            return Err(Exceeded::EntryBytes);
         }
         if values > VALUES_MAX || objects > OBJECTS_MAX {
-            return Err(format!(
-                "a request may have {VALUES_MAX} JSON values, of which {OBJECTS_MAX} may be objects"
-            ));
+            return Err(Exceeded::Values);
         }
     }
     Ok(())

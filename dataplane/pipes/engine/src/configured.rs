@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anabranch_crds::desired_pipe::Target;
+use anabranch_crds::manifest::InvalidManifest;
 use anabranch_crds::{DesiredPipe, Secrets, pipe_loops};
 use anabranch_pipes_records::{DeliveryError, Filter};
 use anabranch_pipes_targets::{Connector, Environment, SecretMask};
@@ -70,8 +71,10 @@ impl ConfiguredPipe {
     }
 
     /// Finds the errors in a manifest that its schema cannot. The error says what to write instead.
-    pub fn check(pipe: &DesiredPipe) -> Result<(), String> {
-        Filter::parse(&pipe.filter).map(drop)
+    pub fn check(pipe: &DesiredPipe) -> Result<(), InvalidManifest> {
+        Filter::parse(&pipe.filter)
+            .map(drop)
+            .map_err(InvalidManifest::new)
     }
 
     /// Hides the pipe's Secrets in an error.

@@ -67,7 +67,7 @@ pub use anabranch_pipes_targets::{
 pub use self::configured::ConfiguredPipe;
 pub use self::memory::memory_limit;
 pub use self::model::health::{PipeHealth, PipePhase};
-pub use self::preview::{Preview, PreviewedRecord, preview};
+pub use self::preview::{Preview, PreviewError, PreviewedRecord, preview};
 pub use self::state::pipe_state::{DeleteError, PipeState};
 pub use self::status::report::{PipeReport, PipeRole};
 pub use self::worker::{Reports, Worker, WorkerSettings};

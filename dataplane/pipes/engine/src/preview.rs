@@ -96,6 +96,11 @@ impl fmt::Display for Preview {
     }
 }
 
+/// Why a pipe could not be tried. It is one line, without the value of any Secret.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct PreviewError(String);
+
 /// Passes the documents of up to `count` records to `show`. Returns warnings. The error says why the pipe could not run.
 /// `declared_streams` are applied together with the pipe, so they need not exist yet.
 pub async fn preview(
@@ -104,7 +109,7 @@ pub async fn preview(
     declared_streams: &[String],
     count: usize,
     mut show: impl FnMut(PreviewedRecord),
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, PreviewError> {
     let secrets = configured.secret_mask();
     let shown = |text: String| single_line(&secrets.hide(&text));
     let previewing = preview_with_secrets(
@@ -119,7 +124,7 @@ pub async fn preview(
             show(record);
         },
     );
-    let warnings = previewing.await.map_err(shown)?;
+    let warnings = previewing.await.map_err(|text| PreviewError(shown(text)))?;
     Ok(warnings.into_iter().map(shown).collect())
 }
 

@@ -377,7 +377,9 @@ impl OtherServer {
         stream: &pipe::StreamTarget,
         connector: Connector<'_>,
     ) -> Result<Self, DeliveryError> {
-        let endpoint: Endpoint = endpoint.parse().map_err(DeliveryError::Configuration)?;
+        let endpoint = endpoint
+            .parse::<Endpoint>()
+            .map_err(|error| DeliveryError::Configuration(error.to_string()))?;
         let region = stream
             .region
             .as_deref()

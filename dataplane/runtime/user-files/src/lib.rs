@@ -18,6 +18,6 @@ pub use plain_words::in_plain_words;
 pub use portable_yaml::{first_ambiguous_line, write_yaml};
 pub use position::{NamedPosition, TimeError, parse_time};
 pub use text::{read_pem, read_text};
-pub use units::{DURATION_UNITS, is_ambiguous_size, parse_bytes, parse_duration};
+pub use units::{DURATION_UNITS, UnitError, is_ambiguous_size, parse_bytes, parse_duration};
 pub use yaml::{Document, Yaml};
 pub use yaml_error::YamlError;

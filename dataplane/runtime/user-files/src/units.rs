@@ -11,8 +11,29 @@ pub const DURATION_UNITS: [(&str, u64); 5] = [
     ("ms", 1),
 ];
 
+/// Why a text is no size or no duration.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnitError {
+    #[error("expected a whole number and a unit, such as {0}")]
+    NoNumber(&'static str),
+    #[error("{0} has no unit: write it as in 1h30m")]
+    NoUnit(String),
+    #[error("unknown unit `{unit}`: use {known}")]
+    UnknownUnit { unit: String, known: &'static str },
+    #[error("expected a whole number: use a smaller unit, such as 1536MiB")]
+    FractionalSize,
+    #[error("expected whole numbers, such as 1h30m")]
+    FractionalDuration,
+    #[error("write each unit once and the largest first, such as 1h30m")]
+    Order,
+    #[error("too large")]
+    TooLarge,
+    #[error("too long")]
+    TooLong,
+}
+
 /// Parses a size: `64MiB`, `64Mi`, `10MB` or plain bytes. In a flag, `10M` is binary.
-pub fn parse_bytes(text: &str) -> Result<u64, String> {
+pub fn parse_bytes(text: &str) -> Result<u64, UnitError> {
     let (number, unit) = split_number(text);
     let factor: u64 = match unit.to_ascii_lowercase().as_str() {
         "" | "b" => 1,
@@ -24,21 +45,16 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
         "tb" => 1_000_000_000_000,
-        _ if unit.starts_with(['.', ',']) => {
-            return Err("expected a whole number: use a smaller unit, such as 1536MiB".to_owned());
-        }
-        _ => {
-            return Err(format!(
-                "unknown unit `{unit}`: use KiB, MiB or GiB, or no unit for bytes"
-            ));
-        }
+        _ if unit.starts_with(['.', ',']) => return Err(UnitError::FractionalSize),
+        _ => return Err(unknown(unit, "KiB, MiB or GiB, or no unit for bytes")),
     };
-    let number: u64 = number
-        .parse()
-        .map_err(|_| "expected a whole number and a unit, such as 64MiB".to_owned())?;
-    number
-        .checked_mul(factor)
-        .ok_or_else(|| "too large".to_owned())
+    let number: u64 = number.parse().map_err(|_| UnitError::NoNumber("64MiB"))?;
+    number.checked_mul(factor).ok_or(UnitError::TooLarge)
+}
+
+fn unknown(unit: &str, known: &'static str) -> UnitError {
+    let unit = unit.to_owned();
+    UnitError::UnknownUnit { unit, known }
 }
 
 /// Whether the unit of a size is a single letter, as in `10M`. That is binary in a flag, and decimal in a manifest.
@@ -48,7 +64,7 @@ pub fn is_ambiguous_size(text: &str) -> bool {
 }
 
 /// Parses a duration: `500ms`, `30s`, `5m`, `2h`, `1d`, several of them with the largest unit first (`1h30m`), or plain seconds.
-pub fn parse_duration(text: &str) -> Result<Duration, String> {
+pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
     let (number, mut rest) = split_number(text);
     if rest.is_empty() {
         return millis(number, 1_000).map(Duration::from_millis);
@@ -62,29 +78,25 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         let (written, after_unit) = after_number.split_at(unit_end.unwrap_or(after_number.len()));
         let unit = match written.trim() {
             "min" => "m",
-            "" => return Err(format!("{number} has no unit: write it as in 1h30m")),
-            "." | "," => return Err("expected whole numbers, such as 1h30m".to_owned()),
+            "" => return Err(UnitError::NoUnit(number.to_owned())),
+            "." | "," => return Err(UnitError::FractionalDuration),
             unit if DURATION_UNITS.iter().any(|(name, _)| *name == unit) => unit,
-            unit => return Err(format!("unknown unit `{unit}`: use ms, s, m, h or d")),
+            unit => return Err(unknown(unit, "ms, s, m, h or d")),
         };
         let (_, factor) = smaller_units
             .find(|(name, _)| *name == unit)
-            .ok_or("write each unit once and the largest first, such as 1h30m")?;
+            .ok_or(UnitError::Order)?;
         total = total
             .checked_add(millis(number, *factor)?)
-            .ok_or("too long")?;
+            .ok_or(UnitError::TooLong)?;
         rest = after_unit;
     }
     Ok(Duration::from_millis(total))
 }
 
-fn millis(digits: &str, factor: u64) -> Result<u64, String> {
-    let number: u64 = digits
-        .parse()
-        .map_err(|_| "expected a whole number and a unit, such as 30s".to_owned())?;
-    number
-        .checked_mul(factor)
-        .ok_or_else(|| "too long".to_owned())
+fn millis(digits: &str, factor: u64) -> Result<u64, UnitError> {
+    let number: u64 = digits.parse().map_err(|_| UnitError::NoNumber("30s"))?;
+    number.checked_mul(factor).ok_or(UnitError::TooLong)
 }
 
 fn split_number(text: &str) -> (&str, &str) {
@@ -132,7 +144,7 @@ mod tests {
             ("", "a whole number and a unit"),
             ("999999999999d", "too long"),
         ] {
-            let error = parse_duration(text).expect_err(text);
+            let error = parse_duration(text).expect_err(text).to_string();
             assert!(error.contains(advice), "{text}: {error}");
         }
     }

@@ -13,7 +13,7 @@ use anabranch_domain::health::pods_with_replicas;
 use anabranch_domain::{PodName, Timestamp};
 use anabranch_process::{Clock, ClockHistory, GuardedClock};
 use anabranch_shard::{ShardRegistry, StoredShard};
-use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteBackup, ShardPods};
+use anabranch_shard_api::{KnownAddresses, PodBucket, PodCallError, RemoteBackup, ShardPods};
 use anyhow::Context as _;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
@@ -121,7 +121,7 @@ fn first_creation(catalog: &Snapshot) -> Option<Timestamp> {
 /// which is very short in a new installation.
 fn take_answers(
     clock: &GuardedClock,
-    answers: &[Result<PodBucket, String>],
+    answers: &[Result<PodBucket, PodCallError>],
     created: Timestamp,
     waited: Duration,
 ) {
@@ -159,7 +159,7 @@ mod tests {
         old.resume(ClockHistory::starting_at(stopped));
         let old = answer(&old);
         let new = answer(&new_volume());
-        let silent = Err(String::new());
+        let silent = Err(PodCallError::Unassigned);
         for (answers, waited, earliest) in [
             (vec![&new, &silent, &old], Duration::ZERO, stopped),
             (vec![&new, &silent], Duration::ZERO, Timestamp::EPOCH),

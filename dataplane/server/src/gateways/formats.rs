@@ -7,7 +7,7 @@ use anabranch_catalog::manifests::RecordFormat;
 use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_catalog_kube::{Client, NamedObjects};
 use anabranch_formats::api::Files;
-use anabranch_formats::{FormatObjects, Formats};
+use anabranch_formats::{FormatObjects, Formats, LookupError};
 use anabranch_pipes::Connections;
 use async_trait::async_trait;
 
@@ -36,19 +36,23 @@ impl std::fmt::Debug for Objects {
     }
 }
 
+fn failed(error: impl std::error::Error) -> LookupError {
+    LookupError::Failed(anabranch_domain::with_causes(&error))
+}
+
 #[async_trait]
 impl FormatObjects for Objects {
-    async fn config_map(&self, name: &str) -> Result<Option<Files>, String> {
+    async fn config_map(&self, name: &str) -> Result<Option<Files>, LookupError> {
         match self {
             Self::Local(catalog) => Ok(catalog.entries(&RecordFormat::config_map_key(name))),
-            Self::Cluster(objects) => objects.config_map(name).await,
+            Self::Cluster(objects) => objects.config_map(name).await.map_err(failed),
         }
     }
 
-    async fn secret(&self, name: &str) -> Result<Option<Files>, String> {
+    async fn secret(&self, name: &str) -> Result<Option<Files>, LookupError> {
         match self {
             Self::Local(catalog) => Ok(catalog.entries(name)),
-            Self::Cluster(objects) => objects.secret(name).await,
+            Self::Cluster(objects) => objects.secret(name).await.map_err(failed),
         }
     }
 

@@ -9,7 +9,7 @@ mod series_gc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::pipes::PipeCatalog;
+use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_catalog::{Catalog, HandoverCatalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::{LagCache, PositionCache};
@@ -73,7 +73,7 @@ impl Backend {
 /// What the services are built from. [`Services`] describes the fields that it takes over unchanged.
 pub struct ServiceParts {
     pub backend: Backend,
-    pub pipes: Option<Arc<dyn PipeCatalog>>,
+    pub pipes: Option<Arc<LocalPipeCatalog>>,
     pub formats: Option<Formats>,
     pub channels: Option<Arc<Channels>>,
     pub faults: Option<Arc<Faults>>,

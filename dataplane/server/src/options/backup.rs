@@ -29,7 +29,7 @@ pub struct BackupSettings {
 }
 
 fn parse_positive(text: &str) -> Result<Duration, String> {
-    let duration = parse_duration(text)?;
+    let duration = parse_duration(text).map_err(|error| error.to_string())?;
     if duration.is_zero() {
         return Err("must be greater than 0: for example 10s".to_owned());
     }

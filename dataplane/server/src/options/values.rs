@@ -17,7 +17,7 @@ pub enum LimitSetting<T> {
 
 /// Parses a size in bytes, and warns if a manifest would read it differently. The warning goes to standard error, because logging is not set up yet.
 pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
-    let bytes = parse_bytes(text)?;
+    let bytes = parse_bytes(text).map_err(|error| error.to_string())?;
     let text = text.trim();
     if text.ends_with(['k', 'K', 'm', 'M', 'g', 'G', 't', 'T']) {
         let _ = writeln!(

@@ -67,9 +67,7 @@ impl Pod {
     /// Registers the shards of the manifest with their replicas. Call it before any task runs: a shard that a task uses
     /// earlier would start without its replicas.
     pub fn register_shards(&self) -> anyhow::Result<()> {
-        self.shard_server()
-            .register_shards()
-            .map_err(anyhow::Error::msg)
+        Ok(self.shard_server().register_shards()?)
     }
 
     /// The relay of this pod. A pod that a gateway does not reach may not work for this pod either, so its link is tested.

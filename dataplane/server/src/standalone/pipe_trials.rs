@@ -47,9 +47,11 @@ impl LocalTrials {
         let mut pipes = Vec::new();
         for manifest in manifests {
             if manifest["kind"] == "Secret" {
-                parser.add_secret(manifest)?;
+                parser
+                    .add_secret(manifest)
+                    .map_err(|error| error.to_string())?;
             } else {
-                let pipe: Pipe = parser.parse(manifest)?;
+                let pipe: Pipe = parser.parse(manifest).map_err(|error| error.to_string())?;
                 pipes.push(DesiredPipe::of(&pipe).map_err(|error| error.to_string())?);
             }
         }
@@ -84,9 +86,10 @@ impl LocalTrials {
             }
         };
         let previewing = Box::pin(preview(&pipe, &environment, &[], RECORDS, show));
-        let result = timeout(TIMEOUT, previewing)
-            .await
-            .unwrap_or_else(|_| Err(format!("no result within {} s", TIMEOUT.as_secs())));
+        let result = match timeout(TIMEOUT, previewing).await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(_) => Err(format!("no result within {} s", TIMEOUT.as_secs())),
+        };
         Ok(Trial {
             records,
             error: result.as_ref().err().cloned(),

@@ -222,11 +222,9 @@ impl RunningServer {
 
     /// The client with which pipes in this process call the server.
     fn own_client(&self, options: &StandaloneOptions) -> anyhow::Result<Arc<Kinesis>> {
-        let endpoint: Endpoint = format!("http://{}", local(self.listening))
-            .parse()
-            .map_err(anyhow::Error::msg)?;
-        let kinesis = Kinesis::connect(endpoint, &options.access.region, self.own_key.clone());
-        kinesis.map(Arc::new).map_err(anyhow::Error::msg)
+        let endpoint: Endpoint = format!("http://{}", local(self.listening)).parse()?;
+        let kinesis = Kinesis::connect(endpoint, &options.access.region, self.own_key.clone())?;
+        Ok(Arc::new(kinesis))
     }
 
     /// Runs the pipes of the catalog.

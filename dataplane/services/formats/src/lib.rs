@@ -30,4 +30,4 @@ pub use format::{Encoder, Format, SchemaSource};
 pub use framing::after_glue_header;
 pub use schema::Decoded;
 pub use schema_id::SchemaId;
-pub use served::{FormatObjects, Formats, Registries};
+pub use served::{FormatObjects, Formats, LookupError, Registries};

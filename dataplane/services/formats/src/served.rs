@@ -19,18 +19,29 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 /// A format that no call has used for this time is dropped.
 const IDLE_MAX: Duration = Duration::from_mins(10);
 
-/// The objects that formats name. An error says why it is not known whether the object exists.
+/// Why it is not known whether an object or a schema exists. The text shows no value of a Secret.
+#[derive(Debug, thiserror::Error)]
+pub enum LookupError {
+    #[error("no response within {} s", TIMEOUT.as_secs())]
+    Late,
+    #[error("the stream has no registry")]
+    NoRegistry,
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// The objects that formats name.
 #[async_trait]
 pub trait FormatObjects: Debug + Send + Sync {
-    async fn config_map(&self, name: &str) -> Result<Option<Files>, String>;
+    async fn config_map(&self, name: &str) -> Result<Option<Files>, LookupError>;
 
-    async fn secret(&self, name: &str) -> Result<Option<Files>, String>;
+    async fn secret(&self, name: &str) -> Result<Option<Files>, LookupError>;
 
     /// How long a `ConfigMap` is used without reading it again.
     fn age_max(&self) -> Duration;
 }
 
-/// Asks schema registries. An error shows no value of a Secret.
+/// Asks schema registries.
 #[async_trait]
 pub trait Registries: Debug + Send + Sync {
     async fn schema(
@@ -38,7 +49,7 @@ pub trait Registries: Debug + Send + Sync {
         registry: &SchemaRegistry,
         secrets: &Secrets,
         id: SchemaId,
-    ) -> Result<SchemaFiles, String>;
+    ) -> Result<SchemaFiles, LookupError>;
 }
 
 #[derive(Debug)]
@@ -86,7 +97,7 @@ impl Formats {
     }
 
     /// `None` if the format names a `ConfigMap` that does not exist.
-    pub async fn files(&self, spec: &RecordFormat) -> Result<Option<Files>, String> {
+    pub async fn files(&self, spec: &RecordFormat) -> Result<Option<Files>, LookupError> {
         match &spec.schemas {
             Some(name) => in_time(self.objects.config_map(name)).await,
             None => Ok(Some(Files::new())),
@@ -115,7 +126,7 @@ struct Registry {
 impl SchemaSource for Registry {
     async fn schema(&self, id: SchemaId) -> Result<SchemaFiles, SchemaError> {
         let asking = async {
-            let settings = self.settings.as_ref().ok_or("the stream has no registry")?;
+            let settings = self.settings.as_ref().ok_or(LookupError::NoRegistry)?;
             let mut secrets = Secrets::new();
             for name in settings.secret_names() {
                 let entries = self.objects.secret(name).await?;
@@ -124,11 +135,15 @@ impl SchemaSource for Registry {
             self.registries.schema(settings, &secrets, id).await
         };
         let answer = in_time(asking).await;
-        answer.map_err(|reason| SchemaError::Unavailable { id, reason })
+        answer.map_err(|error| SchemaError::Unavailable {
+            id,
+            reason: error.to_string(),
+        })
     }
 }
 
-async fn in_time<T>(call: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    let late = |_| Err(format!("no response within {} s", TIMEOUT.as_secs()));
-    timeout(TIMEOUT, call).await.unwrap_or_else(late)
+async fn in_time<T>(call: impl Future<Output = Result<T, LookupError>>) -> Result<T, LookupError> {
+    timeout(TIMEOUT, call)
+        .await
+        .unwrap_or(Err(LookupError::Late))
 }

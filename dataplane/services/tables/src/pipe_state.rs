@@ -265,6 +265,7 @@ fn stored<'a>(
 
 fn parse_and_run<T: DeserializeOwned>(body: &[u8], execute: impl FnOnce(T) -> Outcome) -> Executed {
     let input = pipe_limits::check(body)
+        .map_err(|error| error.to_string())
         .and_then(|()| serde_json::from_slice(body).map_err(|error| error.to_string()));
     match input.and_then(execute) {
         Ok(output) => output.into(),

@@ -59,6 +59,7 @@ pub use pods::{DescribeError, ShardPods};
 pub use relay::Relay;
 pub use remote::archives::{ArchiveCheck, ArchivedShard, RemoteArchives, with_serving_pods};
 pub use remote::backup::{PodBucket, RemoteBackup};
+pub use remote::call_error::PodCallError;
 pub use remote::health::{Disk, PodAnswer, RemoteHealth};
 pub use remote::loads::RemoteLoads;
 pub use remote::logs::RemoteLogs;

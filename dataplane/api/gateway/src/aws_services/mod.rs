@@ -20,7 +20,7 @@ pub(crate) use assume_role::execute as assume_role;
 pub(crate) use compression::decompress;
 
 use crate::access::{Access, Audit, Authorized, Declaration};
-use crate::own_operations::{self, CatalogOperation, OwnOperation};
+use crate::own_operations::{self, OwnOperation};
 use crate::services::Services;
 
 pub(crate) const PUT_METRIC_DATA: &str = "cloudwatch:PutMetricData";
@@ -37,9 +37,7 @@ pub(crate) fn operation_name(call: &ServiceCall) -> Option<&'static str> {
         (Service::CloudWatch, "PutMetricData") => Some(PUT_METRIC_DATA),
         (Service::Sts, "GetCallerIdentity") => Some(GET_CALLER_IDENTITY),
         (Service::Sts, "AssumeRoleWithWebIdentity") => Some(ASSUME_ROLE),
-        (Service::Kinesis, name) => OwnOperation::from_name(name)
-            .map(OwnOperation::permission)
-            .or_else(|| CatalogOperation::from_name(name).map(CatalogOperation::label)),
+        (Service::Kinesis, name) => OwnOperation::from_name(name).map(OwnOperation::permission),
         _ => None,
     }
 }
@@ -78,13 +76,10 @@ pub(crate) async fn execute(
             "Roles are assumed with AssumeRoleWithWebIdentity.",
         )),
         Service::Kinesis => {
-            let output = if let Some(operation) = CatalogOperation::from_name(&call.operation) {
-                operation.execute(services, caller, &body).await?
-            } else if let Some(operation) = OwnOperation::from_name(&call.operation) {
-                own_operations::execute(services, caller, operation, &body).await?
-            } else {
-                return Err(not_offered(call, "Use a newer version of the server."));
-            };
+            let operation = OwnOperation::from_name(&call.operation).ok_or_else(|| {
+                not_offered(call, "Use the same version of the client and the server.")
+            })?;
+            let output = own_operations::execute(services, caller, operation, &body).await?;
             Ok(output.map(|body| call.success(body, "")))
         }
     }

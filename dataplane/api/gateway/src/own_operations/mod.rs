@@ -11,7 +11,6 @@ mod failover;
 mod faults;
 mod format;
 mod manifests;
-mod pipe_catalog;
 mod pipe_write;
 mod pipes;
 mod purge;
@@ -39,7 +38,6 @@ use anabranch_wire::{Action, ApiError, ErrorKind, own_limits};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use pipe_catalog::CatalogOperation;
 pub(crate) use pipes::refuse_on_standby;
 pub(crate) use pipes::reports as pipe_reports;
 

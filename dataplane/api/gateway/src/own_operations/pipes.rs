@@ -15,13 +15,14 @@ use anabranch_wire::{Action, ApiError};
 use bytes::Bytes;
 use serde::Deserialize;
 
-use super::pipe_catalog::api_error;
 use super::{OwnOperation, PipeWrite, parse};
 use crate::access::{Access, denied};
 use crate::pipe_content;
 use crate::replicated_state::send_to_state;
+use crate::request::errors::of_pipe_catalog;
 use crate::request::errors::{invalid_argument, tables_unavailable};
 use crate::services::Services;
+use anabranch_catalog::pipes::PipeCatalog as _;
 
 /// Executes `WritePipeState`.
 pub(super) async fn write_state(
@@ -215,7 +216,7 @@ pub(super) async fn of_reports(
     let Some(catalog) = &services.pipes else {
         return Ok(reported);
     };
-    let objects = catalog.list().await.map_err(api_error)?;
+    let objects = catalog.list().await.map_err(of_pipe_catalog)?;
     Ok(anabranch_status::with_pipe_objects(reported, &objects))
 }
 

@@ -4,6 +4,7 @@
 //! messages. Error type and message depend only on the catalog error, not on the operation.
 
 use anabranch_catalog::CatalogError;
+use anabranch_catalog::pipes::PipeCatalogError;
 use anabranch_domain::catalog::{Account, ChangeError, IllegalTag};
 use anabranch_shard_api::StateError;
 use anabranch_wire::{ApiError, ErrorKind, Request};
@@ -15,6 +16,19 @@ pub(crate) struct ErrorContext<'a> {
     pub account: &'a Account,
     /// The stream name or ARN from the request.
     pub resource: &'a str,
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
+pub(crate) fn of_pipe_catalog(error: PipeCatalogError) -> ApiError {
+    let kind = match error {
+        PipeCatalogError::Rejected(_) => ErrorKind::ValidationException,
+        PipeCatalogError::Denied(_) => ErrorKind::LimitExceededException,
+        PipeCatalogError::NotFound(_) => ErrorKind::ResourceNotFoundException,
+        PipeCatalogError::Store(_) | PipeCatalogError::Unavailable(_) => {
+            ErrorKind::ServiceUnavailable
+        }
+    };
+    ApiError::new(kind, error.to_string())
 }
 
 /// Translates an error of `Catalog::commit`.
@@ -345,8 +359,8 @@ pub(crate) fn invalid_argument(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorKind::InvalidArgumentException, message)
 }
 
-pub(crate) fn validation(message: impl Into<String>) -> ApiError {
-    ApiError::new(ErrorKind::ValidationException, message)
+pub(crate) fn validation(message: impl std::fmt::Display) -> ApiError {
+    ApiError::new(ErrorKind::ValidationException, message.to_string())
 }
 
 pub(crate) fn in_use(message: impl Into<String>) -> ApiError {

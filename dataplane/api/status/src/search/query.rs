@@ -62,7 +62,7 @@ impl Query {
         } else {
             text.to_owned()
         };
-        let filter = Filter::parse(&patterns)?;
+        let filter = Filter::parse(&patterns).map_err(|error| error.to_string())?;
         Ok(Self {
             fields: Some(filter.field_names()).filter(|names| text.is_empty() && !names.is_empty()),
             text: Finder::new(&needle).into_owned(),

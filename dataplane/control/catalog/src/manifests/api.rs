@@ -1,5 +1,6 @@
 //! The bodies of `ApplyManifests`, `GetManifests` and `DeleteManifests`.
 
+use anabranch_crds::manifest::InvalidManifest;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
@@ -28,9 +29,9 @@ impl fmt::Display for Kind {
 }
 
 impl FromStr for Kind {
-    type Err = String;
+    type Err = InvalidManifest;
 
-    fn from_str(kind: &str) -> Result<Self, String> {
+    fn from_str(kind: &str) -> Result<Self, InvalidManifest> {
         match kind {
             "DataStream" => Ok(Self::DataStream),
             "StreamConsumer" => Ok(Self::StreamConsumer),
@@ -38,12 +39,12 @@ impl FromStr for Kind {
             "ConfigMap" => Ok(Self::ConfigMap),
             "Secret" => Ok(Self::Secret),
             "Pipe" => Ok(Self::Pipe),
-            "ShardPool" | "Reshard" | "Shard" => Err(format!(
+            "ShardPool" | "Reshard" | "Shard" => Err(InvalidManifest(format!(
                 "only a cluster has the kind {kind}: use `kubectl apply` or `kubectl delete`"
-            )),
-            _ => Err(format!(
+            ))),
+            _ => Err(InvalidManifest(format!(
                 "the kind {kind:?} is not DataStream, StreamConsumer, Queue, Pipe, Secret or ConfigMap"
-            )),
+            ))),
         }
     }
 }
@@ -72,7 +73,7 @@ impl ObjectName {
     }
 
     /// The object that `manifest` describes.
-    pub fn of(manifest: &Value) -> Result<Self, String> {
+    pub fn of(manifest: &Value) -> Result<Self, InvalidManifest> {
         let kind: Kind = manifest["kind"].as_str().unwrap_or_default().parse()?;
         let api_name = match kind {
             Kind::DataStream => name_in(manifest, "spec", "streamName")?,
@@ -82,7 +83,7 @@ impl ObjectName {
         };
         let name = api_name
             .or(name_in(manifest, "metadata", "name")?)
-            .ok_or_else(|| format!("metadata.name: a {kind} needs a name"))?;
+            .ok_or_else(|| InvalidManifest(format!("metadata.name: a {kind} needs a name")))?;
         if kind == Kind::StreamConsumer
             && let Some(stream) = name_in(manifest, "spec", "stream")?
         {
@@ -94,13 +95,17 @@ impl ObjectName {
 
 /// A name that is no text must not count as missing, because its default names another object. It is not converted either: the
 /// number 16 may have been written as `0x10`.
-fn name_in<'a>(manifest: &'a Value, part: &str, member: &str) -> Result<Option<&'a str>, String> {
+fn name_in<'a>(
+    manifest: &'a Value,
+    part: &str,
+    member: &str,
+) -> Result<Option<&'a str>, InvalidManifest> {
     match &manifest[part][member] {
         Value::Null => Ok(None),
         Value::String(name) => Ok(Some(name)),
-        _ => Err(format!(
+        _ => Err(InvalidManifest(format!(
             "{part}.{member}: a name must be text: put it in quotes"
-        )),
+        ))),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The documents of one `ApplyManifests`: validates them, and plans the changes of each.
 
+use anabranch_crds::manifest::InvalidManifest;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_access::ResourcePolicy;
@@ -59,7 +60,7 @@ enum Spec {
 
 impl Documents {
     /// The error names the document, the field and the correction.
-    pub fn parse(manifests: &[Value], status: &dyn StatusSource) -> Result<Self, String> {
+    pub fn parse(manifests: &[Value], status: &dyn StatusSource) -> Result<Self, InvalidManifest> {
         let streams = stream_names(manifests);
         // `spec.stream` names a `DataStream` object. Without such an object, it is the name in the Kinesis API.
         let resolve = |object: &str| {
@@ -72,13 +73,15 @@ impl Documents {
         let mut documents = Self::default();
         let mut seen = BTreeSet::new();
         for (number, manifest) in (1..).zip(manifests) {
-            let written =
-                ObjectName::of(manifest).map_err(|error| format!("document {number}: {error}"))?;
+            let written = ObjectName::of(manifest)
+                .map_err(|error| InvalidManifest(format!("document {number}: {error}")))?;
             let name = documents
                 .add(manifest, &written, &mut parser, &resolve)
-                .map_err(|error| format!("{written}: {error}"))?;
+                .map_err(|error| InvalidManifest(format!("{written}: {error}")))?;
             if !seen.insert(name.clone()) {
-                return Err(format!("{name}: two documents define it: remove one"));
+                return Err(InvalidManifest(format!(
+                    "{name}: two documents define it: remove one"
+                )));
             }
             documents.names.push(name);
         }
@@ -93,7 +96,7 @@ impl Documents {
         written: &ObjectName,
         parser: &mut ObjectParser,
         resolve: &dyn Fn(&str) -> String,
-    ) -> Result<ObjectName, String> {
+    ) -> Result<ObjectName, InvalidManifest> {
         let mut name = written.clone();
         let mut placement = Map::new();
         let stream = match name.kind {
@@ -105,17 +108,15 @@ impl Documents {
             Kind::Secret => return parser.add_secret(manifest).map(|()| name),
             Kind::Pipe => {
                 let pipe: Pipe = parser.parse(manifest)?;
-                DesiredPipe::of(&pipe).map_err(|error| error.to_string())?;
+                DesiredPipe::of(&pipe).map_err(InvalidManifest::new)?;
                 self.pipes.push(pipe);
                 return Ok(name);
             }
             Kind::DataStream => {
                 let object: DataStream = parser.parse(manifest)?;
-                let mut desired = DesiredStream::of(&object).map_err(|error| error.to_string())?;
+                let mut desired = DesiredStream::of(&object).map_err(InvalidManifest::new)?;
                 desired.states_encryption |= manifest["spec"].get("encryption").is_some();
-                desired
-                    .check_schedule()
-                    .map_err(|error| error.to_string())?;
+                desired.check_schedule().map_err(InvalidManifest::new)?;
                 let normalized = json!(object.spec);
                 for field in PLACEMENT_FIELDS {
                     if !manifest["spec"][field].is_null() {
@@ -140,9 +141,9 @@ impl Documents {
             }
         };
         if stream.starts_with(INTERNAL_PREFIX) {
-            return Err(format!(
+            return Err(InvalidManifest(format!(
                 "stream names that begin with {INTERNAL_PREFIX} are reserved for Anabranch"
-            ));
+            )));
         }
         self.resources.push(Document {
             name: name.clone(),
@@ -165,9 +166,9 @@ impl Document {
     }
 
     /// Validates the tags, the policy and the encryption key of a stream.
-    pub fn check(&self, keys: &KeyFile) -> Result<(), String> {
+    pub fn check(&self, keys: &KeyFile) -> Result<(), InvalidManifest> {
         match &self.spec {
-            Spec::Stream(desired) => check_stream(desired, keys),
+            Spec::Stream(desired) => check_stream(desired, keys).map_err(InvalidManifest),
             Spec::Consumer { .. } | Spec::Queue(_) => Ok(()),
         }
     }
@@ -179,13 +180,13 @@ impl Document {
         snapshot: &Snapshot,
         origin: &Origin,
         now: Timestamp,
-    ) -> Result<Vec<Change>, String> {
+    ) -> Result<Vec<Change>, InvalidManifest> {
         let name = &self.stream;
         let stream = snapshot.stream(name);
         if stream.is_some_and(|it| it.status == StreamStatus::Deleting) {
-            return Err(format!(
+            return Err(InvalidManifest(format!(
                 "the stream {name} is being deleted: apply the manifest when it is gone"
-            ));
+            )));
         }
         match &self.spec {
             Spec::Stream(desired) => {
@@ -195,18 +196,18 @@ impl Document {
                     ..StreamSettings::desired(desired)
                 };
                 plan::stream_changes(desired, &settings, complete.as_ref(), entropy)
-                    .map_err(|error| error.to_string())
+                    .map_err(InvalidManifest::new)
             }
             Spec::Queue(desired) => {
                 let uid = QueueUid::from_bits(entropy.random_u128());
-                queues::changes(desired, snapshot, uid)
+                queues::changes(desired, snapshot, uid).map_err(InvalidManifest)
             }
             Spec::Consumer {
                 name: consumer,
                 spec,
             } => {
                 let stream = stream.ok_or_else(|| {
-                    format!("spec.stream: there is no stream {name}: add its DataStream to the manifests")
+                    InvalidManifest(format!("spec.stream: there is no stream {name}: add its DataStream to the manifests"))
                 })?;
                 Ok(consumers::changes(spec, consumer, stream, now))
             }
@@ -259,14 +260,14 @@ impl Document {
     }
 
     /// Fails if a field that is merely left out would delete records, or store them unencrypted.
-    pub fn check_omissions(&self, changes: &[Change]) -> Result<(), String> {
+    pub fn check_omissions(&self, changes: &[Change]) -> Result<(), InvalidManifest> {
         let Spec::Stream(desired) = &self.spec else {
             return Ok(());
         };
         let omission = changes
             .iter()
             .find_map(|change| consequences::omission(desired, change));
-        omission.map_or(Ok(()), |advice| Err(advice.to_owned()))
+        omission.map_or(Ok(()), |advice| Err(InvalidManifest::new(advice)))
     }
 
     /// The change that records the manifest of a stream as applied. It follows all other changes.
@@ -348,27 +349,29 @@ fn stream_names(manifests: &[Value]) -> BTreeMap<&str, String> {
     names
 }
 
-fn desired_queue(object: &Queue) -> Result<DesiredQueue, String> {
-    object.check_policy().map_err(|error| error.to_string())?;
-    let desired = DesiredQueue::of(object).map_err(|error| error.to_string())?;
+fn desired_queue(object: &Queue) -> Result<DesiredQueue, InvalidManifest> {
+    object.check_policy().map_err(InvalidManifest::new)?;
+    let desired = DesiredQueue::of(object).map_err(InvalidManifest::new)?;
     if let Some(policy) = &desired.resource_policy {
         ResourcePolicy::parse(policy)
             .and_then(|it| it.check_for_queue())
-            .map_err(|error| format!("spec.resourcePolicy: {error}"))?;
+            .map_err(|error| InvalidManifest(format!("spec.resourcePolicy: {error}")))?;
     }
     Ok(desired)
 }
 
 /// Validates the spec too.
-fn consumer_name(object: &StreamConsumer) -> Result<ConsumerName, String> {
+fn consumer_name(object: &StreamConsumer) -> Result<ConsumerName, InvalidManifest> {
     let spec = &object.spec;
     let policy = spec.resource_policy.as_ref().map(ToString::to_string);
-    check_tags_and_policy(&spec.tags, policy.as_deref())?;
+    check_tags_and_policy(&spec.tags, policy.as_deref()).map_err(InvalidManifest)?;
     let name = spec
         .consumer_name
         .as_ref()
         .or(object.metadata.name.as_ref());
     name.and_then(|text| text.parse().ok()).ok_or_else(|| {
-        "spec.consumerName must have 1 to 128 of the characters a-z A-Z 0-9 _ . -".to_owned()
+        InvalidManifest::new(
+            "spec.consumerName must have 1 to 128 of the characters a-z A-Z 0-9 _ . -",
+        )
     })
 }

@@ -8,8 +8,8 @@ use anabranch_crds::manifest::parse_pipe;
 use serde_json::{Value, json};
 
 use super::PipeObject;
-use super::api::portable;
 use super::objects::{Objects, SCOPE};
+use super::portable;
 use super::stored::StoredPipe;
 
 /// Annotation in a backup: when `from` became `Latest`, in milliseconds since 1970.

@@ -141,6 +141,39 @@ impl LocalPipeCatalog {
         });
     }
 
+    /// Creates or replaces pipes and Secrets. A replaced pipe keeps its UID.
+    pub fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
+        self.change_with_context(move |objects, context| objects.apply(&pipes, secrets, context))
+    }
+
+    /// What [`Self::apply`] would do. Changes nothing.
+    pub fn preview(&self, pipes: &[Pipe], secrets: Secrets) -> Result<Preview, PipeCatalogError> {
+        let context = NewPipeContext {
+            check: self.check,
+            random: &|| 0,
+            now: 0,
+            first_port: self.first_port,
+        };
+        let mut objects = Objects::clone(&self.newest());
+        objects.of_streams = (self.of_streams)();
+        let applied = objects.apply(pipes, secrets, &context)?;
+        Ok(Preview {
+            applied,
+            pipes: objects.list(),
+            secrets: objects.secrets.keys().cloned().collect(),
+            file_pipes: objects
+                .file_pipes
+                .iter()
+                .map(|it| it.name.clone())
+                .collect(),
+            file_secrets: objects.file_secrets.keys().cloned().collect(),
+        })
+    }
+
+    pub fn delete(&self, name: String) -> Answer<'_, ()> {
+        self.change(move |objects| objects.delete(&name))
+    }
+
     pub fn current(&self) -> CurrentPipes {
         let objects = self.newest();
         CurrentPipes {
@@ -234,37 +267,6 @@ impl PipeCatalog for LocalPipeCatalog {
                 observer(pipes, secrets);
             }
         })
-    }
-
-    fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
-        self.change_with_context(move |objects, context| objects.apply(&pipes, secrets, context))
-    }
-
-    fn preview(&self, pipes: &[Pipe], secrets: Secrets) -> Result<Preview, PipeCatalogError> {
-        let context = NewPipeContext {
-            check: self.check,
-            random: &|| 0,
-            now: 0,
-            first_port: self.first_port,
-        };
-        let mut objects = Objects::clone(&self.newest());
-        objects.of_streams = (self.of_streams)();
-        let applied = objects.apply(pipes, secrets, &context)?;
-        Ok(Preview {
-            applied,
-            pipes: objects.list(),
-            secrets: objects.secrets.keys().cloned().collect(),
-            file_pipes: objects
-                .file_pipes
-                .iter()
-                .map(|it| it.name.clone())
-                .collect(),
-            file_secrets: objects.file_secrets.keys().cloned().collect(),
-        })
-    }
-
-    fn delete(&self, name: String) -> Answer<'_, ()> {
-        self.change(move |objects| objects.delete(&name))
     }
 
     fn uid_scope(&self) -> Answer<'_, Option<String>> {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::ApplyOutcome::{Changed, Created, Unchanged, Unused};
 use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
-use super::{ApplyOutcome, LocalPipeCatalog, PipeCatalog as _};
+use super::{ApplyOutcome, LocalPipeCatalog};
 
 /// These values are on disks: they never change.
 const PIPE: &str = r#"{"format":1,"object":{"generation":2,"manifest":{"apiVersion":"anabranch.dev/v1alpha1","kind":"Pipe","metadata":{"name":"a"},"spec":{"batch":{},"from":"TrimHorizon","parallelism":1,"paused":false,"retry":{"bisect":true},"stream":"s","to":{"stream":{"name":"t"}}}},"uid":"local/1"}}"#;

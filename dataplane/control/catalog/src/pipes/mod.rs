@@ -1,10 +1,9 @@
 //! The pipes of an installation: in the store of a single server, or as `Pipe` objects. It has their manifests, not their
 //! positions.
 //!
-//! A pipe can read files and environment variables where it runs. So the caller of [`PipeCatalog::apply`] has to authorize its
+//! A pipe can read files and environment variables where it runs. So the caller of [`LocalPipeCatalog::apply`] has to authorize its
 //! author first (ADR 24).
 
-pub mod api;
 mod backup;
 mod channel_store;
 mod local;
@@ -16,6 +15,7 @@ mod stored;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use anabranch_crds::manifest::InvalidManifest;
 use anabranch_crds::{DesiredPipe, Pipe, PipeStatus, Secrets};
 use anabranch_store::StoreError;
 use futures_util::future::BoxFuture;
@@ -28,12 +28,12 @@ pub use local::{CurrentPipes, ExportedPipes, LocalPipeCatalog};
 pub type PipeObserver<'a> = &'a (dyn Fn(Vec<PipeObject>, Secrets) + Send + Sync);
 
 /// Finds the errors in a pipe that only the code that runs pipes knows. The error says what to write instead.
-pub type PipeCheck = fn(&DesiredPipe) -> Result<(), String>;
+pub type PipeCheck = fn(&DesiredPipe) -> Result<(), InvalidManifest>;
 
 /// The result of a call to a catalog of pipes.
 type Answer<'a, T> = BoxFuture<'a, Result<T, PipeCatalogError>>;
 
-/// Pipes that can be listed, watched, applied and deleted.
+/// Pipes that can be listed and watched.
 pub trait PipeCatalog: Send + Sync + 'static {
     /// All pipes. Unlike [`Self::follow`], it reflects every change that was complete before the call.
     fn list(&self) -> Answer<'_, Vec<PipeObject>>;
@@ -41,22 +41,11 @@ pub trait PipeCatalog: Send + Sync + 'static {
     /// Calls `observer` at once, and when a pipe or Secret may have changed, until the future is dropped.
     fn follow<'a>(&'a self, observer: PipeObserver<'a>) -> BoxFuture<'a, ()>;
 
-    /// Creates or replaces pipes and Secrets. A replaced pipe keeps its UID.
-    fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>>;
-
-    /// What [`Self::apply`] would do. Changes nothing.
-    fn preview(&self, _pipes: &[Pipe], _secrets: Secrets) -> Result<Preview, PipeCatalogError> {
-        let advice = "this catalog has no dry run: use `kubectl diff`";
-        Err(PipeCatalogError::Rejected(advice.to_owned()))
-    }
-
-    fn delete(&self, name: String) -> Answer<'_, ()>;
-
     /// The [scope](anabranch_crds::desired_pipe::uid_scope) of all UIDs in this catalog. `None` if its pipes have none.
     fn uid_scope(&self) -> Answer<'_, Option<String>>;
 }
 
-/// A catalog after a dry run of [`PipeCatalog::apply`].
+/// A catalog after a dry run of [`LocalPipeCatalog::apply`].
 #[derive(Debug)]
 pub struct Preview {
     pub applied: Vec<Applied>,
@@ -115,15 +104,24 @@ impl PipeObject {
     }
 }
 
-/// What [`PipeCatalog::apply`] did with one object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
+/// What the author of a pipe has written: name, labels, annotations and spec.
+pub fn portable(pipe: &Pipe) -> Pipe {
+    let name = pipe.metadata.name.as_deref().unwrap_or_default();
+    let mut portable = Pipe::new(name, pipe.spec.clone());
+    let metadata = &mut portable.metadata;
+    let from = &pipe.metadata;
+    metadata.labels.clone_from(&from.labels);
+    metadata.annotations.clone_from(&from.annotations);
+    portable
+}
+
+/// What [`LocalPipeCatalog::apply`] did with one object.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// `pipe`, `secret` or `configmap`.
     pub kind: String,
     pub name: String,
     pub outcome: ApplyOutcome,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime_api_port: Option<u16>,
 }
 

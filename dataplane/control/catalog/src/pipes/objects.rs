@@ -13,8 +13,8 @@ use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_crds::{DesiredPipe, Pipe, Secrets, pipe_loops};
 
 use super::PipeCatalogError::{self, NotFound, Rejected};
-use super::api::portable;
 use super::channel_store::channel_id;
+use super::portable;
 use super::stored::{SecretEntries, StoredPipe, Unreadable};
 use super::{Applied, ApplyOutcome, PipeCheck, PipeObject};
 
@@ -169,7 +169,7 @@ impl Objects {
         context: &NewPipeContext<'_>,
     ) -> Result<Applied, String> {
         let desired = DesiredPipe::of(&pipe).map_err(|error| error.to_string())?;
-        (context.check)(&desired)?;
+        (context.check)(&desired).map_err(|error| error.to_string())?;
         let is_allowed =
             |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if !name.starts_with(|first: char| first.is_ascii_lowercase())

@@ -48,7 +48,7 @@ pub(super) fn decode_pipe(bytes: &[u8]) -> Result<StoredPipe, Unreadable> {
         uid: members.uid,
         generation: members.generation,
         latest_at: members.latest_at,
-        manifest: parse_pipe(&members.manifest),
+        manifest: parse_pipe(&members.manifest).map_err(|error| error.to_string()),
     })
 }
 

@@ -160,7 +160,7 @@ fn a_wrong_pattern_says_what_to_write() {
             "128 levels",
         ),
     ] {
-        let error = Filter::parse(&[pattern]).expect_err("wrong");
+        let error = Filter::parse(&[pattern]).expect_err("wrong").to_string();
         assert!(error.contains(reason), "{error}");
     }
 }

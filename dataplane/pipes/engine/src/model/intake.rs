@@ -52,7 +52,7 @@ impl Intake {
         let keeps_records = unit == Unit::Record;
         let unpacks = !keeps_records || pipe.transform.is_some();
         Ok(Self {
-            filter: Filter::parse(&pipe.filter)?,
+            filter: Filter::parse(&pipe.filter).map_err(|error| error.to_string())?,
             filter_checksum: crc32fast::hash(json!(pipe.filter).to_string().as_bytes()),
             decoder: unpacks.then(|| Decoder::new(pipe).with_format(format.clone())),
             for_filter: Decoder::for_filter(pipe, format.clone()),

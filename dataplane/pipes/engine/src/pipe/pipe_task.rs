@@ -184,7 +184,8 @@ impl PipeTask {
                 Arc::clone(tasks),
             ));
         }
-        anabranch_pipes_records::Filter::parse(&pipe.filter).map_err(Stop::Problem)?;
+        anabranch_pipes_records::Filter::parse(&pipe.filter)
+            .map_err(|error| Stop::Problem(error.to_string()))?;
         let input = self.input().await?;
         if input.summary.stream_status == "CREATING" {
             // The stream does not have all of its shards yet.

@@ -85,8 +85,7 @@ impl Connector<'_> {
         sts_regions: Vec<String>,
     ) -> Result<AwsCredentials, DeliveryError> {
         if secret.is_none() && endpoint.is_loopback() && !self.has_aws_role() {
-            let placeholder = Credentials::discover(|_| None, true).map_err(misconfigured)?;
-            return Ok(AwsCredentials::fixed(placeholder));
+            return Ok(AwsCredentials::fixed(Credentials::placeholder()));
         }
         self.secret_or_identity(secret, sts_regions)
     }

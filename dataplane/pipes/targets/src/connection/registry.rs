@@ -5,7 +5,7 @@ use std::time::Duration;
 use anabranch_crds::Secrets;
 use anabranch_crds::data_stream::SchemaRegistry;
 use anabranch_formats::api::{Files, SchemaFiles};
-use anabranch_formats::{Registries, SchemaId};
+use anabranch_formats::{LookupError, Registries, SchemaId};
 use anabranch_pipes_records::{DeliveryError, shorten};
 use async_trait::async_trait;
 use percent_encoding::utf8_percent_encode;
@@ -52,13 +52,13 @@ impl Registries for Connections {
         registry: &SchemaRegistry,
         secrets: &Secrets,
         id: SchemaId,
-    ) -> Result<SchemaFiles, String> {
+    ) -> Result<SchemaFiles, LookupError> {
         let connector = Connector::new(secrets, self);
         let found = match id {
             SchemaId::Glue(_) => connector.of_glue(registry, id).await,
             _ => connector.of_confluent(registry, id).await,
         };
-        found.map_err(|error| SecretMask::of(secrets).hide(&error.to_string()))
+        found.map_err(|error| LookupError::Failed(SecretMask::of(secrets).hide(&error.to_string())))
     }
 }
 

@@ -121,7 +121,8 @@ impl SourceClient {
 }
 
 fn parse(url: &str) -> Result<Endpoint, DeliveryError> {
-    url.parse().map_err(DeliveryError::Configuration)
+    url.parse::<Endpoint>()
+        .map_err(|error| DeliveryError::Configuration(error.to_string()))
 }
 
 /// Whether the source does not have the record after which the mirror continues, as after a restore.

@@ -10,9 +10,10 @@ use anabranch_domain::{PodName, ShardId, StreamName, StreamUid, Timestamp};
 use bytes::Bytes;
 use tonic::Status;
 
+use super::call_error::PodCallError;
 use crate::messages::{self, Malformed};
 use crate::pods::channel::PodChannel;
-use crate::pods::responses::{describe, within};
+use crate::pods::responses::within;
 use crate::proto::archive_service_client::ArchiveServiceClient;
 use crate::{ShardPods, proto as pb};
 
@@ -154,7 +155,7 @@ impl RemoteArchives {
         shard: &Shard,
         pod: &PodName,
         check: ArchiveCheck,
-    ) -> Result<Option<Archive>, String> {
+    ) -> Result<Option<Archive>, PodCallError> {
         let request = pb::DescribeArchiveRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             retention_hours: stream.retention_hours,
@@ -163,7 +164,7 @@ impl RemoteArchives {
         let call = async { self.archive_client(pod)?.describe_archive(request).await };
         let response = within(CALL_TIMEOUT, call)
             .await
-            .map_err(|status| format!("pod {pod}: {}", describe(&status)))?;
+            .map_err(|status| PodCallError::NoResponse(status).at(pod))?;
         Ok(response.archive.map(Into::into))
     }
 
@@ -172,7 +173,7 @@ impl RemoteArchives {
         &self,
         pod: &PodName,
         stream: StreamUid,
-    ) -> Result<Vec<Shard>, String> {
+    ) -> Result<Vec<Shard>, PodCallError> {
         let mut all = Vec::<Shard>::new();
         loop {
             let after = all
@@ -185,7 +186,7 @@ impl RemoteArchives {
             let call = async { self.archive_client(pod)?.list_archives(request).await };
             let page = within(CALL_TIMEOUT, call)
                 .await
-                .map_err(|status| format!("pod {pod}: {}", describe(&status)))?
+                .map_err(|status| PodCallError::NoResponse(status).at(pod))?
                 .shards;
             if page.is_empty() {
                 return Ok(all);
@@ -194,7 +195,7 @@ impl RemoteArchives {
                 let archived = ArchivedShard::from_message(message);
                 all.push(
                     archived
-                        .map_err(|malformed| format!("pod {pod}: {malformed}"))?
+                        .map_err(|malformed| PodCallError::from(malformed).at(pod))?
                         .shard,
                 );
             }

@@ -10,9 +10,10 @@ use anabranch_net::MESSAGE_BYTES_MAX;
 use tokio::time::{Instant, sleep};
 use tonic::{Response, Status};
 
+use super::call_error::PodCallError;
 use crate::backup_messages::{end_to, report_from, request_to};
 use crate::pods::channel::PodChannel;
-use crate::pods::responses::{describe, within};
+use crate::pods::responses::within;
 use crate::proto::backup_service_client::BackupServiceClient;
 use crate::{ShardPods, ShardTarget, messages, proto as pb};
 
@@ -57,7 +58,7 @@ impl RemoteBackup {
         Ok(client.max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    pub async fn bucket_of(&self, pod: &PodName) -> Result<PodBucket, String> {
+    pub async fn bucket_of(&self, pod: &PodName) -> Result<PodBucket, PodCallError> {
         let request = pb::DescribeBucketRequest::default();
         let call = async { self.backup_client(pod)?.describe_bucket(request).await };
         match within(DESCRIBE_TIMEOUT, call).await {
@@ -70,7 +71,7 @@ impl RemoteBackup {
                     .filter(|time| *time > Timestamp::EPOCH),
                 clock_history: response.clock_history,
             }),
-            Err(status) => Err(describe(&status)),
+            Err(status) => Err(PodCallError::NoResponse(status)),
         }
     }
 
@@ -84,7 +85,7 @@ impl RemoteBackup {
         &self,
         pod: &PodName,
         request: &TailRequest,
-    ) -> Result<TailReport, String> {
+    ) -> Result<TailReport, PodCallError> {
         let own_tails = pb::DescribeBucketRequest {
             tail_round: request.round,
         };
@@ -92,8 +93,8 @@ impl RemoteBackup {
         let call = async { self.backup_client(pod)?.upload_tail(request).await };
         let response = until_stalled(call, || self.is_progressing(pod, own_tails))
             .await
-            .map_err(|status| describe(&status))?;
-        report_from(response).map_err(|malformed| malformed.to_string())
+            .map_err(PodCallError::NoResponse)?;
+        Ok(report_from(response)?)
     }
 
     /// Creates the log on the shard's first pod. The other replicas join it later.
@@ -101,12 +102,12 @@ impl RemoteBackup {
         &self,
         target: ShardTarget<'_>,
         end: &ShardEnd,
-    ) -> Result<(), String> {
+    ) -> Result<(), PodCallError> {
         let pod = target
             .shard
             .replicas
             .first()
-            .ok_or("the shard is not assigned to pods yet")?;
+            .ok_or(PodCallError::Unassigned)?;
         let request = pb::AdoptArchivedRequest {
             shard: Some(messages::shard_to(target.stream, target.shard)),
             end: Some(end_to(end)),
@@ -121,7 +122,7 @@ impl RemoteBackup {
         target: ShardTarget<'_>,
         replay: &StateReplay,
         key: Option<&KeyId>,
-    ) -> Result<(), String> {
+    ) -> Result<(), PodCallError> {
         let request = pb::ReplayStateRequest {
             shard: Some(messages::shard_to(target.stream, target.shard)),
             source_uid: replay.source.to_bytes().to_vec().into(),
@@ -135,10 +136,10 @@ impl RemoteBackup {
             let any_call = || self.is_progressing(pod, pb::DescribeBucketRequest::default());
             match outcome(until_stalled(call, any_call).await) {
                 Ok(()) => return Ok(()),
-                Err(error) => errors.push(format!("{pod}: {error}")),
+                Err(error) => errors.push((pod.clone(), error)),
             }
         }
-        Err(errors.join("; "))
+        Err(PodCallError::AtPods(errors))
     }
 }
 
@@ -164,9 +165,9 @@ async fn until_stalled<T, F: Future<Output = bool>>(
     }
 }
 
-fn outcome(response: Result<pb::ControlResponse, Status>) -> Result<(), String> {
-    let refused = response.map_err(|status| describe(&status))?.refused;
-    refused.map_or(Ok(()), |refused| Err(refused.text))
+fn outcome(response: Result<pb::ControlResponse, Status>) -> Result<(), PodCallError> {
+    let refused = response.map_err(PodCallError::NoResponse)?.refused;
+    refused.map_or(Ok(()), |refused| Err(PodCallError::Refused(refused.text)))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@
 
 pub(crate) mod archives;
 pub(crate) mod backup;
+pub(crate) mod call_error;
 pub(crate) mod health;
 pub(crate) mod loads;
 pub(crate) mod logs;

@@ -67,12 +67,10 @@ type RpcResult<T> = Result<Response<T>, Status>;
 
 impl ShardServer {
     /// Registers the shards of the manifest. Called once, before the service starts.
-    pub fn register_shards(&self) -> Result<(), String> {
+    pub fn register_shards(&self) -> Result<(), messages::Malformed> {
         for shard in self.manifest.all() {
-            let decoded = messages::shard_from(Some(&shard)).and_then(|shard_ref| {
-                Ok((shard_ref, messages::bootstrap_from(&shard, &self.own)?))
-            });
-            let (shard_ref, bootstrap) = decoded.map_err(|error| error.to_string())?;
+            let shard_ref = messages::shard_from(Some(&shard))?;
+            let bootstrap = messages::bootstrap_from(&shard, &self.own)?;
             let registry = &self.served.registry;
             registry.register_stored(shard_ref.uid, shard_ref.initial_state(), bootstrap);
         }

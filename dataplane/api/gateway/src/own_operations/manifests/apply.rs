@@ -13,7 +13,7 @@ use super::pipes::{Pipes, kind_of, warn_of_left_letters};
 use super::plan::{Plan, Subject, interrupted};
 use super::{about, check_no_owner, formats, is_cluster};
 use crate::access::{Access, Target, denied};
-use crate::own_operations::pipe_catalog::api_error;
+use crate::request::errors::of_pipe_catalog;
 use crate::request::errors::{in_use, validation};
 use crate::services::Services;
 use crate::unknown_actions::policy_warnings;
@@ -67,7 +67,7 @@ pub(super) async fn apply(
             let applying = pipes.catalog.apply(documents.pipes, documents.secrets);
             let applied = applying
                 .await
-                .map_err(|error| interrupted(api_error(error), changed_resources))?;
+                .map_err(|error| interrupted(of_pipe_catalog(error), changed_resources))?;
             // Another call may have come between the trial and the change.
             for done in applied {
                 let is_same = |object: &&mut AppliedObject| {

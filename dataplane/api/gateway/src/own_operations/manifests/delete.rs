@@ -21,8 +21,8 @@ use super::pipes::{Pipes, is_of_pipes};
 use super::plan::{Plan, Subject, interrupted};
 use super::{MEASURE_TIMEOUT, about, check_no_owner};
 use crate::access::Access;
-use crate::own_operations::pipe_catalog::api_error;
 use crate::own_operations::pipes::list as list_pipes;
+use crate::request::errors::of_pipe_catalog;
 use crate::request::errors::{in_use, validation};
 use crate::services::Services;
 
@@ -66,7 +66,7 @@ pub(super) async fn delete(
             }
             match pipes.catalog.delete(pipe.name.clone()).await {
                 Ok(()) | Err(PipeCatalogError::NotFound(_)) => {}
-                Err(error) => return Err(interrupted(api_error(error), earlier)),
+                Err(error) => return Err(interrupted(of_pipe_catalog(error), earlier)),
             }
         }
     }
@@ -76,7 +76,7 @@ pub(super) async fn delete(
         let removing = pipes.catalog.apply(Vec::new(), Secrets::new());
         removing
             .await
-            .map_err(|error| interrupted(api_error(error), objects.len()))?;
+            .map_err(|error| interrupted(of_pipe_catalog(error), objects.len()))?;
     }
     Ok(DeleteManifestsOutput { objects })
 }

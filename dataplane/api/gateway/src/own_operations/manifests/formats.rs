@@ -104,9 +104,10 @@ pub(super) async fn check(
         let invalid = |text: String| about(&stream, validation(text));
         let files = match documents.secrets.get(&RecordFormat::config_map_key(name)) {
             Some(files) => Some(files.clone()),
-            None if documents.names.contains(&stream) => {
-                served.files(spec).await.map_err(invalid)?
-            }
+            None if documents.names.contains(&stream) => served
+                .files(spec)
+                .await
+                .map_err(|error| invalid(error.to_string()))?,
             None => continue,
         };
         let files = files

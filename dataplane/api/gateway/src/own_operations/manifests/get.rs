@@ -1,7 +1,7 @@
 //! `GetManifests`: the manifests of one kind, with their owners.
 
 use anabranch_catalog::manifests::api::{
-    GetManifestsInput, GetManifestsOutput, ObjectName, StoredObject,
+    GetManifestsInput, GetManifestsOutput, Kind, ObjectName, StoredObject,
 };
 use anabranch_wire::{ApiError, ErrorKind};
 
@@ -9,6 +9,7 @@ use super::OBJECTS_MAX;
 use super::found::{Found, describing, missing_target};
 use super::pipes::{Pipes, is_of_pipes};
 use crate::access::Access;
+use crate::own_operations::OwnOperation;
 use crate::services::Services;
 
 pub(super) fn get(
@@ -17,6 +18,11 @@ pub(super) fn get(
     input: &GetManifestsInput,
 ) -> Result<GetManifestsOutput, ApiError> {
     let kind = input.kind;
+    if let (Kind::Pipe, Some(name)) = (kind, &input.name)
+        && is_known_to_be_missing(services, access, name)
+    {
+        return Err(missing(&ObjectName::new(kind, name)));
+    }
     let pipes = is_of_pipes(kind)
         .then(|| Pipes::open(services, access, "get"))
         .transpose()?;
@@ -26,11 +32,7 @@ pub(super) fn get(
             Some(pipes) => pipes.find(&object),
             None => one(services, access, &object)?,
         };
-        let missing = || {
-            let message = format!("{object} does not exist.");
-            ApiError::new(ErrorKind::ResourceNotFoundException, message)
-        };
-        return Ok(page([found.ok_or_else(missing)?].into_iter()));
+        return Ok(page([found.ok_or_else(|| missing(&object))?].into_iter()));
     }
 
     // The token is the last name of the page before, which the caller has seen.
@@ -53,6 +55,21 @@ pub(super) fn get(
         .into_iter()
         .filter(|found| access.may(describing(kind).permission(), &found.target(access)));
     Ok(page(visible.map(|found| stored(services, access, found))))
+}
+
+fn missing(object: &ObjectName) -> ApiError {
+    let message = format!("{object} does not exist.");
+    ApiError::new(ErrorKind::ResourceNotFoundException, message)
+}
+
+/// A pipe without a manifest on the server has only its position, and `WritePipeState` deletes that without the admin key.
+fn is_known_to_be_missing(services: &Services, access: &Access<'_>, pipe: &str) -> bool {
+    let permission = OwnOperation::WritePipeState.permission();
+    access.may(permission, &access.all_streams())
+        && services.pipes.as_ref().is_some_and(|catalog| {
+            let pipes = catalog.current().pipes;
+            pipes.iter().all(|it| it.name != pipe)
+        })
 }
 
 fn one(

@@ -4,22 +4,21 @@ use std::collections::BTreeMap;
 
 use anabranch_catalog::manifests::api::{AppliedObject, Kind, ObjectName, StoredObject};
 use anabranch_catalog::manifests::{Documents, MANIFEST_DIRECTORY, RecordFormat};
-use anabranch_catalog::pipes::api::{PipeManifest, portable};
-use anabranch_catalog::pipes::{Applied, ApplyOutcome, PipeCatalog, Preview};
+use anabranch_catalog::pipes::{Applied, ApplyOutcome, LocalPipeCatalog, Preview, portable};
 use anabranch_wire::ApiError;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::{MEASURE_TIMEOUT, about, check_no_owner};
 use crate::access::Access;
-use crate::own_operations::pipe_catalog::api_error;
 use crate::own_operations::pipes::list as list_pipes;
+use crate::request::errors::of_pipe_catalog;
 use crate::request::errors::validation;
 use crate::services::Services;
 
 /// The pipes and Secrets of a single server before a call, for a caller with the admin key.
 pub(super) struct Pipes<'a> {
-    pub catalog: &'a dyn PipeCatalog,
+    pub catalog: &'a LocalPipeCatalog,
     pub before: Preview,
 }
 
@@ -40,7 +39,9 @@ impl<'a> Pipes<'a> {
             ))
         })?;
         access.require_admin_key()?;
-        let before = catalog.preview(&[], BTreeMap::new()).map_err(api_error)?;
+        let before = catalog
+            .preview(&[], BTreeMap::new())
+            .map_err(of_pipe_catalog)?;
         Ok(Self { catalog, before })
     }
 
@@ -106,7 +107,7 @@ impl<'a> Pipes<'a> {
         let after = self
             .catalog
             .preview(&documents.pipes, documents.secrets.clone())
-            .map_err(api_error)?;
+            .map_err(of_pipe_catalog)?;
         objects.extend(after.applied.iter().map(|it| self.applied(it, &after)));
         Ok(objects)
     }
@@ -213,12 +214,9 @@ fn find(pipes: &Preview, object: &ObjectName) -> Option<StoredObject> {
     {
         stored.owner = Some("a channel (UpdateChannel and DeleteChannel)".to_owned());
     }
-    let PipeManifest {
-        manifest, error, ..
-    } = pipe.into();
     Some(StoredObject {
-        manifest,
-        error,
+        manifest: pipe.manifest.as_deref().map(|it| json!(portable(it))),
+        error: pipe.desired.as_ref().err().cloned(),
         ..stored
     })
 }

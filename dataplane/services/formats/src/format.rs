@@ -21,6 +21,7 @@ use crate::error::Decoding;
 use crate::framing::no_header;
 use crate::protobuf::is_protobuf_file;
 use crate::schema::{Body, Decoded, Schema};
+use crate::writer::Writer;
 use crate::{DecodeError, EncodeError, SchemaError, SchemaId};
 
 /// The most schemas of a registry. None is dropped, because a caller may be about to decode with it.
@@ -315,7 +316,12 @@ impl Encoder {
         match self.schema.as_ref().map(|schema| &schema.body) {
             None => record.extend_from_slice(json),
             Some(Body::Avro(schema)) => schema.encode(tape.root(json), &mut record)?,
-            Some(Body::Protobuf(schema)) => schema.encode(self.message, json, &mut record)?,
+            Some(Body::Protobuf(schema)) => {
+                schema.encode(self.message, tape.root(json), 0, &mut record)?;
+                let body = &record[self.header.len()..];
+                let decoded = schema.decode(self.message, body, None, &mut Writer::for_data(body));
+                decoded.map_err(|error| EncodeError::new(error.to_string()))?;
+            }
         }
         Ok(record)
     }

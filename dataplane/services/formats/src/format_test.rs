@@ -163,6 +163,99 @@ async fn a_document_that_would_change_is_not_encoded() {
     }
 }
 
+const TYPES: &str = r#"syntax = "proto2";
+    import "google/protobuf/any.proto";
+    import "google/protobuf/duration.proto";
+    import "google/protobuf/field_mask.proto";
+    import "google/protobuf/struct.proto";
+    import "google/protobuf/timestamp.proto";
+    import "google/protobuf/wrappers.proto";
+    message M {
+      required int64 id = 1;
+      optional float ratio = 2;
+      repeated sint32 packed = 3 [packed = true];
+      map<int32, Colour> colours = 4;
+      oneof choice { google.protobuf.NullValue nothing = 5; string some_text = 6; }
+      optional google.protobuf.Value value = 7;
+      optional google.protobuf.FieldMask mask = 8;
+      repeated google.protobuf.Any any = 9;
+      optional google.protobuf.Duration took = 10;
+      optional google.protobuf.Timestamp at = 11;
+      optional google.protobuf.UInt64Value count = 12;
+      optional group Part = 13 { optional bytes data = 1; }
+      enum Colour { RED = 0; BLUE = -1; }
+    }"#;
+
+#[tokio::test]
+async fn a_message_is_encoded_as_it_is_decoded() {
+    let format = protobuf(TYPES);
+    for member in [
+        r#""ratio":-0.0"#,
+        r#""ratio":"NaN""#,
+        r#""packed":[0,-1,2147483647]"#,
+        r#""colours":{"0":"RED","-5":"BLUE","1":7}"#,
+        r#""some_text":"""#,
+        r#""value":{"a":[null,1.5,"x",false,{}]}"#,
+        r#""mask":{"paths":["a.b"]}"#,
+        r#""any":[{"@type":"x/Other","value":"AA=="},{"@type":"x/google.protobuf.Duration","value":"1s"}]"#,
+        r#""took":"-0.000001s""#,
+        r#""at":"1969-12-31T23:59:59.5Z""#,
+        r#""count":18446744073709551615"#,
+        r#""count":0"#,
+        r#""part":{"data":"AAE="}"#,
+        r#""__unknown":"eAE=""#,
+    ] {
+        let json = format!(r#"{{"id":9007199254740993.0,{member}}}"#);
+        let data = encode(&format, &json).await.expect(member);
+        let text = decode(&format, &data);
+        assert!(
+            text.contains(member) && text.contains("9007199254740993,"),
+            "{text}"
+        );
+        assert_eq!(encode(&format, &text).await, Ok(data), "{text}");
+    }
+    let in_camel_case = encode(&format, r#"{"id":"1","someText":"a"}"#).await;
+    assert_eq!(in_camel_case.as_deref(), Ok(&b"\x08\x01\x32\x01a"[..]));
+}
+
+#[tokio::test]
+async fn a_message_that_would_change_is_not_encoded() {
+    let format = protobuf(TYPES);
+    for (json, reason) in [
+        ("{}", "the required field is missing"),
+        (r#"{"id":-9223372036854775809}"#, "the type int64"),
+        (r#"{"id":1,"id":2}"#, "already has a value"),
+        (r#"{"id":1,"ratio":16777217}"#, "the type float"),
+        (r#"{"id":1,"ratio":1e-60}"#, "the type float"),
+        (
+            r#"{"id":1,"value":{"n":9007199254740993}}"#,
+            "the type double",
+        ),
+        (r#"{"id":1,"colours":{"1":"GREEN"}}"#, "at colours.1:"),
+        (r#"{"id":1,"took":"0.0000000001s"}"#, "not a Duration"),
+        (r#"{"id":1,"__unknown":"/w=="}"#, "ends too early"),
+    ] {
+        let error = encode(&format, json).await.expect_err(json);
+        assert!(error.contains(reason), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_time_without_a_zone_takes_no_offset() {
+    for (kind, logical_type, time) in [
+        ("long", "local-timestamp-millis", "2026-01-01T00:00:00"),
+        ("int", "date", "2026-01-01T00:00:00"),
+        ("int", "time-millis", "12:00:00"),
+    ] {
+        let format = avro(&json!({ "type": kind, "logicalType": logical_type }).to_string());
+        encode(&format, &format!("\"{time}\"")).await.expect(time);
+        for offset in ["+02:00", "Z"] {
+            let json = format!("\"{time}{offset}\"");
+            encode(&format, &json).await.expect_err(&json);
+        }
+    }
+}
+
 #[test]
 fn claimed_lengths_and_depths_end_at_a_limit() {
     let huge = b"\xfe\xff\xff\xff\xff\xff\xff\xff\x7f";

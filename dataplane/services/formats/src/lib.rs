@@ -18,6 +18,7 @@ mod format;
 #[cfg(test)]
 mod format_test;
 mod framing;
+mod json_input;
 mod protobuf;
 mod schema;
 mod schema_id;

@@ -3,8 +3,6 @@
 use std::collections::HashMap;
 
 use anabranch_json::{Kind, Node, Number, Tape};
-use jiff::Timestamp;
-use jiff::civil::{DateTime, Time};
 use num_bigint::{BigInt, Sign};
 use uuid::Uuid;
 
@@ -13,7 +11,8 @@ use super::{
 };
 use crate::EncodeError;
 use crate::error::DEPTH_MAX;
-use crate::writer::{EPOCH, TimeKind, write_zigzag};
+use crate::json_input::{double, float, nanos_of};
+use crate::writer::write_zigzag;
 
 type Encoding = Result<(), EncodeError>;
 
@@ -83,7 +82,9 @@ impl Schema {
         };
         written.ok_or_else(|| {
             let expected = match kind {
-                Type::Time(_) => "a time of this precision",
+                Type::Time(_) => {
+                    "a time of this precision, with an offset only if its type has a time zone"
+                }
                 Type::Bytes(Meaning::Bytes) => "Base64",
                 Type::Bytes(_) => "a decimal of this precision and scale",
                 _ => &format!("a value of the type {}", self.name_of(kind)),
@@ -167,13 +168,8 @@ impl Schema {
 
 fn scalar(kind: &Type, node: Node<'_>, place: Place, output: &mut Vec<u8>) -> Option<()> {
     let text = node.text();
-    let number = || Number::parse(text.as_deref().unwrap_or(node.raw()));
-    let not_finite = || {
-        text.as_ref()?
-            .parse::<f32>()
-            .ok()
-            .filter(|_| number().is_none())
-    };
+    let digits = text.as_deref().unwrap_or(node.raw());
+    let number = || Number::parse(digits);
     match (kind, node.kind()) {
         (Type::Null, Kind::Null) => {}
         (Type::Boolean, Kind::True | Kind::False) => {
@@ -181,13 +177,8 @@ fn scalar(kind: &Type, node: Node<'_>, place: Place, output: &mut Vec<u8>) -> Op
         }
         (Type::Int, _) => write_zigzag(i32::try_from(number()?.to_i64()?).ok()?.into(), output),
         (Type::Long, _) => write_zigzag(number()?.to_i64()?, output),
-        (Type::Float, _) => {
-            output.extend(not_finite().or_else(|| number()?.to_f32())?.to_le_bytes());
-        }
-        (Type::Double, _) => {
-            let value = not_finite().map(f64::from).or_else(|| number()?.to_f64());
-            output.extend(value?.to_le_bytes());
-        }
+        (Type::Float, _) => output.extend(float(digits)?.to_le_bytes()),
+        (Type::Double, _) => output.extend(double(digits)?.to_le_bytes()),
         (Type::String, _) => write_bytes(text?.as_bytes(), output),
         (Type::Bytes(meaning), _) => write_bytes(&binary(node, *meaning, place)?, output),
         (Type::Time(time), _) => {
@@ -204,22 +195,7 @@ fn scalar(kind: &Type, node: Node<'_>, place: Place, output: &mut Vec<u8>) -> Op
 
 /// A time in the unit of its type, if that loses nothing.
 fn count_of(text: &str, time: TimeType) -> Option<i64> {
-    let nanos = match (text.strip_suffix(" ns"), time.kind) {
-        (Some(nanos), _) => nanos.parse().ok()?,
-        (_, TimeKind::TimeOfDay) => text
-            .parse::<Time>()
-            .ok()?
-            .duration_since(Time::midnight())
-            .as_nanos(),
-        (_, TimeKind::Utc) if let Ok(time) = text.parse::<Timestamp>() => time.as_nanosecond(),
-        // A `Timestamp` ends a day before the last `DateTime`.
-        _ => text
-            .trim_end_matches('Z')
-            .parse::<DateTime>()
-            .ok()?
-            .duration_since(EPOCH)
-            .as_nanos(),
-    };
+    let nanos = nanos_of(text, time.kind)?;
     let unit = i128::from(time.unit_nanos);
     i64::try_from(nanos / unit)
         .ok()

@@ -6,20 +6,15 @@ use std::ops::Range;
 
 use jiff::SignedDuration;
 
-use super::{Count, Field, Form, Message, Schema, Value};
+use super::{
+    BITS_32, BITS_64, Count, DELIMITED, Field, Form, GROUP, GROUP_END, Message, Schema, VARINT,
+    Value,
+};
 use crate::error::{DEPTH_MAX, DecodeError, Decoding, misfit, within};
 use crate::writer::{Input, TimeKind, Writer, from_zigzag};
 
 /// Bounds the memory of the first pass to 32 MiB.
 const OCCURRENCES_MAX: usize = 1 << 20;
-
-/// The wire types.
-const VARINT: u8 = 0;
-const BITS_64: u8 = 1;
-const DELIMITED: u8 = 2;
-const GROUP: u8 = 3;
-const GROUP_END: u8 = 4;
-const BITS_32: u8 = 5;
 
 /// One value on the wire. The default is the zero of every type.
 #[derive(Clone, Copy, Default)]
@@ -88,9 +83,13 @@ impl<'a> Decoder<'a, '_> {
             Form::Object => self.object(message, own, wanted, &unknown)?,
             Form::Timestamp => self.writer.time(duration(last(0), last(1))?, TimeKind::Utc),
             Form::Duration => {
-                let seconds = duration(last(0), last(1))?;
+                let nanos = duration(last(0), last(1))?.as_nanos();
+                // Protobuf's own JSON has no, three, six or nine decimal places.
+                let units = [(1_000_000_000, 0), (1_000_000, 3), (1_000, 6)];
+                let fitting = units.into_iter().find(|(unit, _)| nanos % unit == 0);
+                let (unit, places) = fitting.unwrap_or((1, 9));
                 self.writer.raw(b"\"");
-                self.writer.decimal(&seconds.as_nanos().to_string(), 9);
+                self.writer.decimal(&(nanos / unit).to_string(), places);
                 self.writer.raw(b"s\"");
             }
             Form::Any => self.any(last(0).bytes, last(1))?,
@@ -313,17 +312,6 @@ impl Field {
         wire_type == self.value.wire_type()
             || wire_type == DELIMITED && self.count == Count::List
             || wire_type == GROUP && matches!(self.value, Value::Message(_))
-    }
-}
-
-impl Value {
-    fn wire_type(self) -> u8 {
-        match self {
-            Self::Fixed64 | Self::Sfixed64 | Self::Double => BITS_64,
-            Self::Fixed32 | Self::Sfixed32 | Self::Float => BITS_32,
-            Self::String | Self::Bytes | Self::Message(_) => DELIMITED,
-            _ => VARINT,
-        }
     }
 }
 

@@ -1,24 +1,30 @@
 //! Protocol Buffers. Source: <https://protobuf.dev/programming-guides/encoding/>
 //!
-//! `prost-reflect` describes the messages and encodes them. Its decoder builds a tree of values for each record, so records are
-//! decoded with the tables of this module.
+//! `prost-reflect` describes the messages. Its decoder builds a tree of values for each record, and its reader of JSON rounds numbers,
+//! so records are decoded and encoded with the tables of this module.
 
 mod compile;
 mod decode;
+mod encode;
 
 use std::collections::HashMap;
 
 use anabranch_crds::data_stream::Framing;
-use prost::Message as _;
-use prost_reflect::{
-    Cardinality, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
-};
+use prost_reflect::{Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 pub(crate) use self::compile::{compile, is_protobuf_file};
+use crate::FieldType;
 use crate::error::{Decoding, misfit};
 use crate::field_type::Nesting;
 use crate::writer::{Input, Name, write_zigzag};
-use crate::{EncodeError, FieldType};
+
+/// The wire types.
+const VARINT: u8 = 0;
+const BITS_64: u8 = 1;
+const DELIMITED: u8 = 2;
+const GROUP: u8 = 3;
+const GROUP_END: u8 = 4;
+const BITS_32: u8 = 5;
 
 /// A file, with the files that it imports.
 #[derive(Debug)]
@@ -207,20 +213,6 @@ impl Schema {
         (framing == Framing::None || descriptor.parent_file() == self.file).then_some(bytes)
     }
 
-    pub(crate) fn encode(
-        &self,
-        message: usize,
-        json: &[u8],
-        output: &mut Vec<u8>,
-    ) -> Result<(), EncodeError> {
-        let descriptor = self.messages[message].descriptor.clone();
-        let mut reader = serde_json::Deserializer::from_slice(json);
-        let parsed = DynamicMessage::deserialize(descriptor, &mut reader);
-        let parsed = parsed.map_err(|error| EncodeError::new(error.to_string()))?;
-        output.extend(parsed.encode_to_vec());
-        Ok(())
-    }
-
     pub(crate) fn field_type(&self, message: usize) -> FieldType {
         self.type_of(Value::Message(message), &mut Nesting::default())
     }
@@ -259,6 +251,17 @@ impl Schema {
                 typed.collect()
             }),
             _ => FieldType::String,
+        }
+    }
+}
+
+impl Value {
+    fn wire_type(self) -> u8 {
+        match self {
+            Self::Fixed64 | Self::Sfixed64 | Self::Double => BITS_64,
+            Self::Fixed32 | Self::Sfixed32 | Self::Float => BITS_32,
+            Self::String | Self::Bytes | Self::Message(_) => DELIMITED,
+            _ => VARINT,
         }
     }
 }

@@ -1,0 +1,39 @@
+//! Reads the values that both formats spell alike. Each function returns `None` if the value would change.
+
+use anabranch_json::Number;
+use jiff::Timestamp;
+use jiff::civil::{DateTime, Time};
+use jiff::fmt::temporal::Pieces;
+
+use crate::writer::{EPOCH, TimeKind};
+
+pub(crate) fn float(text: &str) -> Option<f32> {
+    Number::parse(text).map_or_else(|| text.parse().ok(), Number::to_f32)
+}
+
+pub(crate) fn double(text: &str) -> Option<f64> {
+    Number::parse(text).map_or_else(|| text.parse().ok(), Number::to_f64)
+}
+
+/// The nanoseconds since 1970, or since midnight. Only a time in UTC can keep the meaning of an offset.
+pub(crate) fn nanos_of(text: &str, kind: TimeKind) -> Option<i128> {
+    if let Some(nanos) = text.strip_suffix(" ns") {
+        return nanos.parse().ok();
+    }
+    let local = match kind {
+        TimeKind::TimeOfDay if text.contains(['+', '-']) => return None,
+        TimeKind::TimeOfDay => {
+            let time = text.parse::<Time>().ok()?;
+            return Some(time.duration_since(Time::midnight()).as_nanos());
+        }
+        TimeKind::Utc if let Ok(time) = text.parse::<Timestamp>() => {
+            return Some(time.as_nanosecond());
+        }
+        // A `Timestamp` ends a day before the last `DateTime`.
+        TimeKind::Utc => text.trim_end_matches('Z'),
+        TimeKind::Date | TimeKind::Local => text,
+    };
+    let has_offset = Pieces::parse(local).ok()?.offset().is_some();
+    let time = local.parse::<DateTime>().ok().filter(|_| !has_offset)?;
+    Some(time.duration_since(EPOCH).as_nanos())
+}

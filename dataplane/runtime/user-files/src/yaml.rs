@@ -137,7 +137,7 @@ fn json_ends(text: &str) -> Option<Vec<usize>> {
     std::iter::from_fn(|| Some(values.next()?.ok().map(|_| values.byte_offset()))).collect()
 }
 
-/// The line of an integer that a [`Value`] would round, or of a word such as `12e4567`, which would become infinite.
+/// The line of a number that a [`Value`] would round, or of a word such as `12e4567`, which would become infinite.
 fn first_long_number(text: &str) -> Option<usize> {
     let mut events = Parser::new_from_str(text).map_while(Result::ok);
     events.find_map(|(event, span)| {
@@ -149,8 +149,26 @@ fn first_long_number(text: &str) -> Option<usize> {
             && digits.bytes().all(|it| it.is_ascii_digit());
         let is_rounded = is_integer && word.parse::<u64>().is_err() && word.parse::<i64>().is_err();
         let is_infinite = word.contains(['e', 'E']) && word.parse().is_ok_and(f64::is_infinite);
-        (is_rounded || is_infinite).then(|| span.start.line())
+        (is_rounded || is_infinite || loses_decimals(&word)).then(|| span.start.line())
     })
+}
+
+/// Whether `word` is a number with a point, and its double has other digits.
+fn loses_decimals(word: &str) -> bool {
+    let digits = |text: &str| {
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        mantissa
+            .replace(['+', '-', '.'], "")
+            .trim_matches('0')
+            .to_owned()
+    };
+    word.contains('.')
+        && word.parse().is_ok_and(|value: f64| {
+            let written = digits(word);
+            let places = written.len().clamp(1, usize::from(u8::MAX)) - 1;
+            written != digits(&format!("{value:e}"))
+                && written != digits(&format!("{value:.places$e}"))
+        })
 }
 
 /// Escapes the characters that JSON allows in a string, and YAML does not.
@@ -331,6 +349,8 @@ mod tests {
             long.to_string()
                 .ends_with("line 1 has more than 64 bits: put it in quotes")
         );
+        parse("v: 1.000000000000000001").expect_err("a double would be 1");
+        parse("{a: 0.10000000000000001, b: 100.50, c: 0.0, d: -1.5e-7}").expect("doubles");
         assert_eq!(parse("<<: {v: 5432}").expect("text")["v"], "5432");
         let part = Document::part(json!({ "v": 1.10 }));
         let error = part.parse::<BTreeMap<String, String>>();

@@ -165,12 +165,8 @@ impl Connections {
         *request.uri_mut() = url.parse().expect("an endpoint forms a valid URL");
         // The pool adds the header again unless it uses HTTP/2.
         request.headers_mut().remove(header::HOST);
-        if let Some(password) = self
-            .proxy
-            .as_ref()
-            .filter(|it| it.forwards)
-            .and_then(|it| it.proxy.basic_auth())
-        {
+        let forwarding = self.proxy.as_ref().filter(|it| it.forwards);
+        if let Some(password) = forwarding.and_then(|it| it.proxy.basic_auth()) {
             request
                 .headers_mut()
                 .insert(header::PROXY_AUTHORIZATION, password.clone());
@@ -179,13 +175,24 @@ impl Connections {
             (Sharing::Dedicated, Protocol::Http1) => &self.dedicated,
             _ => &self.pooled,
         };
-        pool.request(request).await.map_err(|error| {
+        let response = pool.request(request).await.map_err(|error| {
             if error.is_connect() {
                 SendError::Connect(self.reason(&error))
             } else {
                 SendError::Broken(with_causes(error.source().unwrap_or(&error)).into())
             }
-        })
+        })?;
+        // Kinesis uses neither status, and some proxies answer a wrong password with 401.
+        match (forwarding, response.status()) {
+            (Some(ProxyUse { proxy, .. }), status) if matches!(status.as_u16(), 401 | 407) => {
+                let reason = format!(
+                    "proxy {}: {status}: check its user and password",
+                    proxy.uri()
+                );
+                Err(SendError::Connect(io::Error::other(reason)))
+            }
+            _ => Ok(response),
+        }
     }
 
     /// The innermost cause of a failure to connect. Callers look for the two types that it keeps.

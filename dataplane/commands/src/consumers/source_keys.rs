@@ -7,7 +7,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anabranch_client::{CallError, Credentials, stream_summary};
+use anabranch_client::{CallError, Credentials, NoCredentials, stream_summary};
 use anabranch_crds::Secrets;
 use anabranch_crds::pipe::PipeSource;
 use anabranch_pipes::{Connections, SourceClient, source_problem};
@@ -155,7 +155,13 @@ fn of_credentials_file(profile: Option<&str>) -> anyhow::Result<Credentials> {
         _ if KEY_VARIABLES.contains(&name) => None,
         _ => std::env::var(name).ok(),
     };
-    Credentials::discover(variable, false).map_err(|_| anyhow!("found no keys for the profile"))
+    let name = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
+    Credentials::discover(variable, false).map_err(|error| match error {
+        NoCredentials::Unreadable { .. } => error.into(),
+        NoCredentials::NoSecret | NoCredentials::NotFound => {
+            anyhow!("found no keys for the profile {name}")
+        }
+    })
 }
 
 /// Source: <https://docs.aws.amazon.com/cli/latest/reference/configure/export-credentials.html>

@@ -93,7 +93,7 @@ fn pipe_objects(kubectl: &Kubectl, name: Option<&str>) -> anyhow::Result<Vec<Val
 }
 
 fn no_pipe(name: &str) -> Failure {
-    anyhow!("no pipe {name}: `anabranch pipe list` lists the pipes").into()
+    anyhow!("no pipe {name} has been applied: `anabranch pipe get` prints those that have").into()
 }
 
 pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {

@@ -13,7 +13,8 @@ from harness.server import Server, binary
 
 OPEN_UMASK = ("sh", "-c", 'umask 0 && exec "$@"', "sh")
 # They have nothing of a stream.
-HARMLESS = {"FORMAT", "LOCK", "SYNCED", "BIRTH", "BALLAST", "clock.json", "autoscaling.json", "load-history.json", "load-gaps.json"}
+HARMLESS = {"FORMAT", "LOCK", "SYNCED", "BIRTH", "BALLAST", "clock.json", "autoscaling.json"}
+HARMLESS |= {"load-history.json", "load-gaps.json"}
 
 
 def open_to_others(paths) -> list[str]:

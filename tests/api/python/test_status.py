@@ -201,10 +201,10 @@ def test_the_load_that_a_killed_server_has_forgotten_is_unknown():
     with Server() as server:
         kinesis = k.client(server)
         create(kinesis, "forgotten")
-        kinesis.put_record(StreamName="forgotten", PartitionKey="k", Data=b"1")
+        kinesis.put_record(StreamName="forgotten", PartitionKey="k", Data=b"1" * 1000)
 
-        def loads(**times) -> list[float | None]:
-            return Console(server).call("DescribeStreamHistory", StreamName="forgotten", **times)["Shards"][0]["Load"]
+        def loads(**times) -> list[int | None]:
+            return Console(server).call("DescribeStreamHistory", StreamName="forgotten", **times)["Shards"][0]["IncomingBytes"]
 
         k.eventually(lambda: any(loads()), seconds=20, what="the load")
         now = Console(server).call("DescribeStreamHistory", StreamName="forgotten")["Now"]

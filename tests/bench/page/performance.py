@@ -6,10 +6,10 @@ import string
 from dataclasses import dataclass
 
 from bench.comparison import runs, shard_aims
-from bench.comparison.runs import ONLY, Runs, number
+from bench.comparison.runs import ONLY, Runs
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Quantity
 from bench.page.run import FERROKINESIS, SHARD_COUNTS, IncompleteRunError, Report, Run
-from bench.page.tables import Cell, figures, paragraph
+from bench.page.tables import Cell, figures, paragraph, two_digits
 from bench.replicated import day_costs
 from bench.replicated.work import BACKLOG_RECORDS, KAFKA, KAFKA_TLS, NATS, ORDINARY_DAY, PLAIN, ROWS, steady_rate
 
@@ -120,8 +120,9 @@ def beside(report: Report, lines: tuple[Line, ...], *peers: str) -> str:
 def resources(single: Report) -> str:
     cold = single.at("cold")
     empty, shards, streams = (single.at("idle", case)["residentMib"] for case in ("empty", "1000 shards", "10000 streams"))
+    megabytes = two_digits(cold["read"]["megabytesPerSecond"])
     return paragraph(
-        f"These figures are from one run each. `GetRecords` reads {cold['read']['megabytesPerSecond']:,.0f} MB/s from disk. "
+        f"These figures are from one run each. `GetRecords` reads {megabytes} MB/s from disk. "
         f"With `PutRecords`, the server writes {cold['writeAmplification']:.2f} bytes to disk for each byte of a record. "
         f"The idle server uses {empty:.0f} MiB of memory when it is empty, {shards:.0f} MiB with 1,000 shards that have records, "
         f"and {streams:.0f} MiB with 10,000 streams."
@@ -132,7 +133,7 @@ def ordinary_day(replicated: Report) -> str:
     (shards,) = ROWS[ORDINARY_DAY]
 
     def packets(reports: Runs) -> Cell:
-        return Cell(number(runs.median(reports, day_costs.PACKETS.metric)))
+        return Cell(two_digits(runs.median(reports, day_costs.PACKETS.metric)))
 
     rows = {}
     for calls in day_costs.LOADS:
@@ -162,7 +163,7 @@ def consumers(replicated: Report) -> str:
     rows = {"None": [Line("", RATE, "consumers", 800, "alone").cell(replicated), Cell("100 %"), Cell("–")]}
     for how, title in (("poll", "`GetRecords`, once a second"), ("subscribe", "`SubscribeToShard`")):
         rate = Line(title, RATE, "consumers", 800, how).cell(replicated)
-        lag = Cell(f"{number(runs.median(result[how], shard_aims.largest_lag))} s")
+        lag = Cell(f"{two_digits(runs.median(result[how], shard_aims.largest_lag))} s")
         rows[title] = [rate, Cell(percent(shard_aims.kept_share(result, how))), lag]
     return figures(["Consumers", "`PutRecords`", "Share", "Largest lag"], rows)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,6 +11,13 @@ from bench.comparison import runs
 from bench.comparison.shard_aims import Quantity
 
 LINE_WIDTH = 130
+
+
+def two_digits(value: float) -> str:
+    """Runs differ by more than a third digit could show."""
+    rounded = float(f"{value:.1e}")
+    places = max(0, 1 - math.floor(math.log10(abs(rounded)))) if rounded else 0
+    return f"{rounded:,.{places}f}"
 
 
 @dataclass(frozen=True)
@@ -21,7 +29,7 @@ class Cell:
 
     @classmethod
     def median(cls, reports: runs.Runs, quantity: Quantity) -> Cell:
-        text = f"{runs.number(runs.median(reports, quantity.metric))} {quantity.unit}".rstrip()
+        text = f"{two_digits(runs.median(reports, quantity.metric))} {quantity.unit}".rstrip()
         return cls(text, runs.troubles(reports))
 
 

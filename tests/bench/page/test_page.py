@@ -94,9 +94,9 @@ def replicated():
 def test_the_page_has_medians_and_no_aims(single, replicated):
     page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
     assert "| `PutRecord`, 32 producers | 20,000 records/s | 5,000 records/s |" in page
-    assert "| `PutRecords`, 800 shards: CPU time for a record | 35.0 µs |" in page
+    assert "| `PutRecords`, 800 shards: CPU time for a record | 35 µs |" in page
     assert "| `PutRecords`, 80 shards | 20,000 records/s | 10,000 records/s | 7,000 records/s |" in page
-    assert "| `SubscribeToShard` | 10,000 records/s | 50 % | 1.20 s |" in page
+    assert "| `SubscribeToShard` | 10,000 records/s | 50 % | 1.2 s |" in page
     assert "CBOR without TLS | 30,000 records/s | 10,000 records/s |" in page
     assert "differed from its median by up to 100 %" in page
     assert "median of 3 runs of 3 s" in page
@@ -166,7 +166,7 @@ def test_a_failed_row_writes_no_page_until_it_is_repeated(single, replicated):
     with pytest.raises(IncompleteRunError, match="Kafka/backlog/80/runs failed: the client ended"):
         pages.texts(Run.of([single, replicated]))
     repeated = {"title": "Three replicas", "manyShards": {"Kafka": {"backlog": {"80": {"runs": runs(777)}}}}}
-    assert "777 records/s" in pages.texts(Run.of([single, replicated, repeated]))[pages.README]
+    assert "780 records/s" in pages.texts(Run.of([single, replicated, repeated]))[pages.README]
     with pytest.raises(IncompleteRunError, match="is not in the report"):
         pages.texts(Run.of([single]))
 
@@ -188,7 +188,7 @@ def cold_backlog(single: dict) -> dict:
 
 def test_a_cold_backlog_alone_changes_only_its_figures_and_other_runs_keep_them(cold_backlog: dict, single: dict) -> None:
     texts = pages.texts(Run.of([cold_backlog]))
-    assert "| 200 shards, calls of 100 | 113 MB/s | 123 MB/s |" in texts[pages.PERFORMANCE]
+    assert "| 200 shards, calls of 100 | 110 MB/s | 120 MB/s |" in texts[pages.PERFORMANCE]
     assert "disk reads/MiB | 15.0 | 15.0 |" in texts[pages.PERFORMANCE]
     assert texts[pages.README] == (pages.ROOT / pages.README).read_text()
     rest = cold.SECTION.sub("", texts[pages.PERFORMANCE])
@@ -200,7 +200,7 @@ def test_a_cold_backlog_alone_changes_only_its_figures_and_other_runs_keep_them(
 def test_the_errors_of_a_cold_figure_follow_its_table(cold_backlog: dict) -> None:
     cold_backlog[work.KEY]["anabranch"]["200"][work.ALL_SHARDS][0]["errors"] = {"Throttled": 9}
     page = pages.texts(Run.of([cold_backlog]))[pages.PERFORMANCE]
-    assert "| 113 MB/s | 123 MB/s |" in page
+    assert "| 110 MB/s | 120 MB/s |" in page
     assert "* 200 shards, calls of 100 (Single server): 9 × Throttled\n" in page
 
 

@@ -189,7 +189,7 @@ def cold_backlog(single: dict) -> dict:
 def test_a_cold_backlog_alone_changes_only_its_figures_and_other_runs_keep_them(cold_backlog: dict, single: dict) -> None:
     texts = pages.texts(Run.of([cold_backlog]))
     assert "| 200 shards, calls of 100 | 110 MB/s | 120 MB/s |" in texts[pages.PERFORMANCE]
-    assert "disk reads/MiB | 15.0 | 15.0 |" in texts[pages.PERFORMANCE]
+    assert "disk reads/MiB | 15 | 15 |" in texts[pages.PERFORMANCE]
     assert texts[pages.README] == (pages.ROOT / pages.README).read_text()
     rest = cold.SECTION.sub("", texts[pages.PERFORMANCE])
     assert rest == cold.SECTION.sub("", (pages.ROOT / pages.PERFORMANCE).read_text())

@@ -9,7 +9,6 @@ import argparse
 import base64
 import functools
 import json
-import random
 import statistics
 import sys
 import tempfile
@@ -24,20 +23,24 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from bench.comparison.warm_up import RULE
-from bench.pipes import mirror
+from bench.pipes import formats, mirror
 from bench.pipes.bad_records import BadRecords
 from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe, warm_cost
+from bench.pipes.records import IN_AVRO, IN_PROTOBUF, JSON, PUT_MAX, TEXT_CHARACTERS, Encoding, batches
 from bench.pipes.targets import FunctionTarget, ParquetTarget, PostgresTarget
 from e2e.installation import target_dir
 from harness import kinesis
 from harness.server import REGION, Server
 
-CASES = ("latency", "kcl", "shards", "memory", "mirror", "rejections")
+CASES = ("latency", "kcl", "shards", "memory", "mirror", "rejections", "formats", "avro-kcl")
 SHARDS = 4
 MANY_SHARDS = 400
 PIPES = 20
-PUT_MAX = 500
 RATIO_AIM = 5
+AVRO_RATIO_AIM = 3
+#: With this much text, a record of JSON has about 130 bytes.
+FEW_CHARACTERS = 20
+REPETITIONS = 3
 SHARE_AIM = 0.5
 LATENCY_AIM = 20
 LATENCY_CALLS = 200
@@ -45,29 +48,6 @@ MIRROR_LAG_AIM = 2
 MIRROR_RATIO_AIM = 3
 # Random keys do not fill each shard to its limit.
 LOAD_SHARE_MIN = 0.8
-
-
-@functools.cache
-def batches(count: int) -> list[str]:
-    """JSON records of about 1 KiB, as the member `Records` of each call."""
-    chance = random.Random(1)
-    words = ["".join(chance.choices("abcdefghijklmnopqrstuvwxyz", k=chance.randint(2, 10))) for _ in range(5_000)]
-    text = " ".join(chance.choices(words, k=500_000))
-
-    def record(number: int) -> dict:
-        start = chance.randrange(len(text) - 900)
-        fields = {
-            "id": number,
-            "user": f"user-{number % 5_000}",
-            "country": chance.choice(["at", "de", "fr"]),
-            "price": round(chance.random() * 100, 2),
-            "at": f"2026-01-31T12:00:{number % 60:02}Z",
-            "text": text[start : start + 900],
-        }
-        return {"Data": base64.b64encode(json.dumps(fields).encode()).decode(), "PartitionKey": str(number)}
-
-    numbers = range(count)
-    return [json.dumps([record(number) for number in numbers[start : start + PUT_MAX]]) for start in numbers[::PUT_MAX]]
 
 
 def fill(server: Server, stream: str, count: int) -> None:
@@ -138,15 +118,16 @@ class Bench:
             print(f"bench: {copies} x {target.name}, {shards} shards: {self.costs[key]}", file=sys.stderr)
         return self.costs[key]
 
-    def warm(self, target, start: Callable) -> Cost:
+    def warm(self, target, start: Callable, encoding: Encoding = JSON) -> Cost:
         """The cost of the reader that `start` starts on a new stream."""
         stream, records = kinesis.unique_name("rounds"), self.chosen.records
         self.client.create_stream(StreamName=stream, ShardCount=SHARDS)
         kinesis.wait_active(self.client, stream)
+        formats.set_format(self.server, stream, encoding)
         target.clear()
         reader = start(stream)
         try:
-            return warm_cost(reader, target, records, lambda: fill(self.server, stream, records))
+            return warm_cost(reader, target, records, lambda: put(self.server, stream, batches(records, encoding)))
         finally:
             reader.kill()
             self.client.delete_stream(StreamName=stream, EnforceConsumerDeletion=True)
@@ -225,6 +206,39 @@ class Bench:
         ]
         return "\n".join(lines)
 
+    def formats(self) -> str:
+        records, parquet = self.chosen.records, self.by_name["parquet"]
+        lines = [f"| Text | Format | Pipe to Parquet | {' | '.join(formats.SEARCHES)} |", "|--:|---|--:|--:|--:|"]
+        for characters in (FEW_CHARACTERS, TEXT_CHARACTERS):
+            streams = {encoding: f"{encoding.name.lower()}-{characters}" for encoding in (JSON, IN_AVRO, IN_PROTOBUF)}
+            for encoding, stream in streams.items():
+                self.client.create_stream(StreamName=stream, ShardCount=SHARDS)
+                kinesis.wait_active(self.client, stream)
+                formats.set_format(self.server, stream, encoding)
+                put(self.server, stream, batches(records, encoding, characters))
+            turns: dict[Encoding, list[list[float]]] = {encoding: [] for encoding in streams}
+            for turn in range(REPETITIONS):
+                for encoding, stream in streams.items():
+                    pipe = run_pipe(self.server, stream, parquet, records, self.scratch, turn=turn)
+                    searches = [formats.search_micros(self.server, stream, flag, records) for flag in formats.SEARCHES]
+                    turns[encoding].append([pipe.microseconds, *searches])
+            for encoding, figures in turns.items():
+                medians = " | ".join(f"{statistics.median(column):.2f}" for column in zip(*figures, strict=True))
+                lines.append(f"| {characters} characters | {encoding.name} | {medians} |")
+        note = f"CPU time for a record in µs, of the pipe or the server: medians of {REPETITIONS} turns with {records:,} records."
+        return "\n".join([*lines, "", note])
+
+    def avro_kcl(self) -> str:
+        kcl, parquet = Kcl(self.scratch, self.chosen.retrieval), self.by_name["parquet"]
+        pipe = self.warm(parquet, functools.partial(start_pipe, self.server, target=parquet, scratch=self.scratch), IN_AVRO)
+        application = self.warm(parquet, functools.partial(kcl.start, self.server, sink="avro", url=parquet.url), IN_AVRO)
+        ratio = pipe.records_per_core_second / application.records_per_core_second
+        return (
+            f"From Avro to Parquet, a pipe takes {pipe.records_per_core_second:,.0f} records/s per core, and the KCL with Avro's "
+            f"library {application.records_per_core_second:,.0f}. The ratio is {ratio:.1f}. "
+            f"Aim: {AVRO_RATIO_AIM}, {verdict(ratio >= AVRO_RATIO_AIM)}. Warm-up: {pipe.warm_up} / {application.warm_up}."
+        )
+
     def rejections(self) -> str:
         postgres, store = self.by_name["postgres"].postgres, self.by_name["parquet"].store
         bench = BadRecords(self.server, postgres, store, functools.partial(fill_with, self.server), self.scratch)
@@ -256,7 +270,7 @@ def main() -> int:
         FunctionTarget() as function,
     ):
         bench = Bench(server, [PostgresTarget(postgres), ParquetTarget(store), function], chosen, Path(folder))
-        parts = [getattr(bench, case)() for case in CASES if case in chosen.cases.split(",")]
+        parts = [getattr(bench, case.replace("-", "_"))() for case in CASES if case in chosen.cases.split(",")]
     note = "By default, records are JSON of about 1 KiB, and the CPU time of PostgreSQL and the other servers does not count."
     report = "\n\n".join([note, *parts]) + "\n"
     path = target_dir() / "bench/pipes.md"

@@ -54,9 +54,9 @@ def wait_for(target, count: int, process: subprocess.Popen, log: Path) -> None:
     eventually(has_all, seconds=TIMEOUT, what="all records", pause=0.2, details=progress)
 
 
-def start_pipe(server: Server, stream: str, target, scratch: Path, copies: int = 1) -> PipeProcess:
-    """One process with `copies` pipes, and with the memory settings of the chart."""
-    name = f"{stream}-{target.name}"
+def start_pipe(server: Server, stream: str, target, scratch: Path, copies: int = 1, turn: int = 0) -> PipeProcess:
+    """One process with `copies` pipes, and with the memory settings of the chart. Each `turn` reads the stream from its start."""
+    name = f"{stream}-{target.name}-{turn}"
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "target"}, "stringData": target.secret}
     manifest = scratch / f"{name}.yaml"
     pipes = [
@@ -76,9 +76,9 @@ spec:
     return PipeProcess(server, scratch / f"{name}.log", ("--file", str(manifest)), PIPE_MEMORY)
 
 
-def run_pipe(server: Server, stream: str, target, records: int, scratch: Path, copies: int = 1) -> Cost:
+def run_pipe(server: Server, stream: str, target, records: int, scratch: Path, copies: int = 1, turn: int = 0) -> Cost:
     target.clear()
-    pipe, count = start_pipe(server, stream, target, scratch, copies), records * copies
+    pipe, count = start_pipe(server, stream, target, scratch, copies, turn), records * copies
     try:
         wait_for(target, count, pipe.process, pipe.log_path)
         pid = pipe.process.pid

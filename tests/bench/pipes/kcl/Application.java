@@ -1,3 +1,4 @@
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.time.Duration;
 import software.amazon.awssdk.services.cloudwatch.CloudWatchAsyncClient;
 import software.amazon.awssdk.services.dynamodb.DynamoDbAsyncClient;
@@ -20,7 +21,7 @@ import software.amazon.kinesis.retrieval.RetrievalSpecificConfig;
 import software.amazon.kinesis.retrieval.fanout.FanOutConfig;
 import software.amazon.kinesis.retrieval.polling.PollingConfig;
 
-/** Reads a stream from its start: Application STREAM polling|fan-out postgres|parquet|stream|function URL. */
+/** Reads a stream from its start: Application STREAM polling|fan-out postgres|parquet|avro|stream|function URL. */
 public final class Application implements ShardRecordProcessor {
     private final String target;
     private final String url;
@@ -73,7 +74,8 @@ public final class Application implements ShardRecordProcessor {
     public void initialize(InitializationInput input) {
         attempt(() -> sink = switch (target) {
             case "postgres" -> new PostgresSink(url);
-            case "parquet" -> new ParquetSink(url);
+            case "parquet" -> new ParquetSink(url, new ObjectMapper().readerFor(Row.class)::readValue);
+            case "avro" -> new ParquetSink(url, new AvroRows()::read);
             case "stream" -> new StreamSink(url);
             default -> new FunctionSink(url, input.shardId());
         });

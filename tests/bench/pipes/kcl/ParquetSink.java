@@ -1,5 +1,3 @@
-import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.ObjectReader;
 import com.jerolba.carpet.CarpetWriter;
 import com.jerolba.carpet.io.FileSystemOutputFile;
 import java.io.IOException;
@@ -17,13 +15,18 @@ final class ParquetSink implements Sink {
     /** Of records, as in a pipe. */
     private static final long FILE_BYTES = 64 << 20;
 
-    private final ObjectReader json = new ObjectMapper().readerFor(Row.class);
+    interface Decoder {
+        Row read(byte[] data) throws IOException;
+    }
+
+    private final Decoder decoder;
     private final S3Client s3;
     private CarpetWriter<Row> writer;
     private Path file;
     private long bytes;
 
-    ParquetSink(String endpoint) {
+    ParquetSink(String endpoint, Decoder decoder) {
+        this.decoder = decoder;
         s3 = S3Client.builder().endpointOverride(URI.create(endpoint)).forcePathStyle(true).build();
     }
 
@@ -34,7 +37,7 @@ final class ParquetSink implements Sink {
         }
         for (KinesisClientRecord record : records) {
             byte[] data = Sink.data(record);
-            writer.write(json.<Row>readValue(data));
+            writer.write(decoder.read(data));
             bytes += data.length;
         }
         if (bytes < FILE_BYTES && !isCaughtUp) {

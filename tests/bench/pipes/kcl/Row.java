@@ -1,2 +1,2 @@
-/** The fields of a record, as `__main__.py` writes them. */
+/** The fields of a record, as `records.py` writes them. */
 public record Row(int id, String user, String country, double price, String at, String text) {}

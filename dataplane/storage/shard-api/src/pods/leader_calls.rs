@@ -96,10 +96,8 @@ impl ShardPods {
         let mut messages = FuturesUnordered::new();
         loop {
             for routed in unsent.extract_if(.., |routed| !routed.is_plain()) {
-                let leader = || self.leader_of(C::shard(&routed.item));
-                let pod = routed.detour.clone().or_else(leader);
                 let items = vec![routed];
-                messages.push(self.exchange(call, LeaderGroup { pod, items }));
+                messages.push(self.exchange(call, LeaderGroup { pod: None, items }));
             }
             for group in self.by_leader(unsent.drain(..), |routed| C::shard(&routed.item)) {
                 messages.push(self.exchange(call, group));
@@ -142,15 +140,22 @@ impl ShardPods {
     async fn exchange<C: LeaderCall>(
         &self,
         call: &C,
-        group: LeaderGroup<Routed<C::Item>>,
+        mut group: LeaderGroup<Routed<C::Item>>,
     ) -> Exchange<C> {
+        if let [only] = &group.items[..]
+            && !only.is_plain()
+        {
+            if !only.pause.is_zero() {
+                sleep(only.pause).await;
+            }
+            // Another call may have found the leader meanwhile.
+            let leader = || self.leader_of(C::shard(&only.item));
+            group.pod = only.detour.clone().or_else(leader);
+        }
         let Some(pod) = &group.pod else {
             let responses = Err(LeaderError::Unassigned);
             return Exchange { group, responses };
         };
-        if let Some(first) = group.items.first().filter(|first| !first.pause.is_zero()) {
-            sleep(first.pause).await;
-        }
         let pending = self.begin_call(pod, &group.items, |routed| C::shard(&routed.item));
         let responses = match self.connection(pod) {
             Ok(connection) => call.send(&connection, &group.items).await,

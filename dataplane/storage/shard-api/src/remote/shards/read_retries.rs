@@ -10,10 +10,10 @@ use tonic::{Code, Status};
 use tracing::debug;
 
 use super::{READ_BACKOFF, REPLICATED_TIMEOUT, RemoteShards};
-use crate::pods::Connection;
 use crate::pods::leader_calls::{LeaderCall, Routed, replica_after};
 use crate::pods::leaders::LeaderError;
 use crate::pods::responses::{ShardResponse, within};
+use crate::pods::{Connection, ShardPods};
 use crate::proto::refused::Reason;
 use crate::{Freshness, ReadError, messages, proto as pb};
 
@@ -34,7 +34,11 @@ pub(super) struct Answer<T> {
 
 /// One call to a replica.
 struct Read<'a, C> {
+    pods: &'a ShardPods,
     shard: &'a Shard,
+    /// Whether only a leader answers.
+    is_current: bool,
+    started: Instant,
     call: C,
 }
 
@@ -56,14 +60,14 @@ where
         match result {
             Ok(response) => reason_of(response) == Some(Reason::Failed),
             Err(LeaderError::NoResponse(status)) => status.code() == Code::DeadlineExceeded,
-            Err(_) => false,
+            Err(error) => matches!(error, LeaderError::NoLeader),
         }
     }
 
     async fn send(
         &self,
         connection: &Arc<Connection>,
-        _: &[Routed<Self::Item>],
+        routed: &[Routed<Self::Item>],
     ) -> Result<Vec<T>, LeaderError> {
         let time_limit = if self.shard.replicas.len() > 1 {
             REPLICATED_TIMEOUT
@@ -71,7 +75,19 @@ where
             READ_TIMEOUT
         };
         let response = within(time_limit, (self.call)(Arc::clone(connection))).await;
-        Ok(vec![response.map_err(LeaderError::NoResponse)?])
+        let response = response.map_err(LeaderError::NoResponse)?;
+        // The followers go on naming a leader that is late, or that only this process cannot reach.
+        if response.redirect().is_some() && self.started.elapsed() >= LEADER_WAIT_MAX {
+            return Err(LeaderError::NoLeader);
+        }
+        if self.is_current
+            && response.refused().is_none()
+            && let Some(leader) = routed.first().and_then(|it| it.detour.clone())
+            && let Some(former) = self.pods.leader_of(self.shard).filter(|it| *it != leader)
+        {
+            self.pods.note_leader(self.shard, &former, Some(leader));
+        }
+        Ok(vec![response])
     }
 }
 
@@ -176,8 +192,15 @@ impl RemoteShards {
         T: ShardResponse + Send,
         F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
     {
-        let mut retries = Retries {
+        let read = Read {
+            pods: &self.pods,
+            shard,
+            is_current: freshness == Some(Freshness::Current),
             started: Instant::now(),
+            call,
+        };
+        let mut retries = Retries {
+            started: read.started,
             backoff: Backoff::new(READ_BACKOFF, READ_BACKOFF * 16),
             refusals: 0,
         };
@@ -193,17 +216,9 @@ impl RemoteShards {
                 again.pause = pause;
                 return Some(again);
             }
-            // Only a leader gives a current answer, also at the end of a detour.
-            if freshness == Some(Freshness::Current)
-                && result.as_ref().is_ok_and(|it| it.refused().is_none())
-                && let Some(former) = self.pods.leader_of(shard).filter(|it| Some(it) != pod)
-            {
-                self.pods.note_leader(shard, &former, pod.cloned());
-            }
             last = result.map_err(|error| (pod.cloned(), error));
             None
         };
-        let read = Read { shard, call };
         self.pods.call_leaders(&read, vec![first], settle).await;
         last
     }
@@ -214,4 +229,41 @@ fn unavailable((pod, error): (Option<PodName>, LeaderError)) -> ReadError {
         Some(pod) => format!("pod {pod}: {error}"),
         None => error.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use anabranch_store::entry::KeyRing;
+
+    use super::*;
+    use crate::PodAddresses;
+    use crate::pods::leaders::tests::shard;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_answers_while_its_leader_is_late() {
+        let shard = shard();
+        let leader = &shard.replicas[0];
+        // The calls below use no connection.
+        let addresses = shard
+            .replicas
+            .iter()
+            .map(|pod| (pod.clone(), "127.0.0.1:1".to_owned()));
+        let pods = ShardPods::new(PodAddresses::Listed(addresses.collect()));
+        let remote = RemoteShards::new(Arc::clone(&pods), KeyRing::default());
+        let to_leader = &pods.connection(leader).expect("it has an address");
+        let call = |connection: Arc<Connection>, freshness| async move {
+            if Arc::ptr_eq(&connection, to_leader) {
+                pending::<()>().await;
+            }
+            let refused = pb::locate_response::Outcome::Refused(messages::not_leader(Some(leader)));
+            let outcome = Some(refused).filter(|_| freshness == pb::Freshness::Current);
+            Ok(tonic::Response::new(pb::LocateResponse { outcome }))
+        };
+        let answer = remote.call_with_freshness(&shard, Freshness::Current, call);
+        let answer = answer.await.expect("a follower has answered");
+        assert!(answer.may_be_behind && answer.response.refused().is_none());
+        assert_eq!(pods.leader_of(&shard).as_ref(), Some(leader));
+    }
 }

@@ -249,7 +249,7 @@ async fn a_time_without_a_zone_takes_no_offset() {
     ] {
         let format = avro(&json!({ "type": kind, "logicalType": logical_type }).to_string());
         encode(&format, &format!("\"{time}\"")).await.expect(time);
-        for offset in ["+02:00", "Z"] {
+        for offset in ["+02:00", "Z", "[Europe/Berlin]"] {
             let json = format!("\"{time}{offset}\"");
             encode(&format, &json).await.expect_err(&json);
         }

@@ -20,6 +20,10 @@ pub(crate) fn nanos_of(text: &str, kind: TimeKind) -> Option<i128> {
     if let Some(nanos) = text.strip_suffix(" ns") {
         return nanos.parse().ok();
     }
+    // jiff would ignore the name of a time zone, and turn a leap second into the second before it.
+    if text.contains('[') || text.contains(":60") {
+        return None;
+    }
     let local = match kind {
         TimeKind::TimeOfDay if text.contains(['+', '-']) => return None,
         TimeKind::TimeOfDay => {

@@ -44,6 +44,28 @@ def test_records_arrive_although_the_worker_dies(installation: Installation) -> 
 
 
 @pytest.mark.nightly
+def test_a_pipe_waits_for_the_schema_in_a_config_map(installation: Installation) -> None:
+    def store_schemas(*ids: int) -> None:
+        schema = 'syntax = "proto3"; message Order { int64 id = 1; }'
+        data = {f"{number}.proto": schema for number in ids}
+        document = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "order-schemas"}, "data": data}
+        installation.kubectl("apply", "-f", "-", stdin=json.dumps(document))
+
+    def order(schema: int, number: int) -> str:
+        return f"\0\0\0\0{schema:c}\0\x08{number:c}"
+
+    store_schemas(1)
+    installation.stream("orders", 1, format={"type": "Protobuf", "framing": "Confluent", "schemas": "order-schemas"})
+    installation.stream("large", 1)
+    large = {"data": {"id": [{"numeric": [">", 5]}]}}
+    installation.pipe("large-orders", {"stream": "orders", "filter": [large], "to": {"stream": {"name": "large"}}})
+    put(installation, "orders", order(1, 3), order(1, 7), order(2, 4), order(2, 9))
+    installation.until("the status names the schema", lambda: "2.proto" in json.dumps(installation.get("pipe/large-orders")))
+    store_schemas(1, 2)
+    installation.until("the records arrive", lambda: records(installation, "large") == [order(1, 7), order(2, 9)], 120)
+
+
+@pytest.mark.nightly
 def test_a_pipe_that_is_created_again_while_no_worker_runs_starts_afresh(installation: Installation, tmp_path: Path) -> None:
     config = json.loads(installation.kubectl("config", "view", "--raw", "--flatten", "--output=json"))
 

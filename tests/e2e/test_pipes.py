@@ -60,7 +60,7 @@ def test_a_pipe_waits_for_the_schema_in_a_config_map(installation: Installation)
     large = {"data": {"id": [{"numeric": [">", 5]}]}}
     installation.pipe("large-orders", {"stream": "orders", "filter": [large], "to": {"stream": {"name": "large"}}})
     put(installation, "orders", order(1, 3), order(1, 7), order(2, 4), order(2, 9))
-    installation.until("the status names the schema", lambda: "2.proto" in json.dumps(installation.get("pipe/large-orders")))
+    installation.until("the pipe waits", lambda: "waiting for a schema" in json.dumps(installation.get("pipe/large-orders")))
     store_schemas(1, 2)
     installation.until("the records arrive", lambda: records(installation, "large") == [order(1, 7), order(2, 9)], 120)
 

@@ -21,7 +21,7 @@ from botocore.auth import S3SigV4Auth, SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from harness.kinesis import read_stream
+from harness.kinesis import eventually, read_stream
 from harness.service import Service
 
 HERE = Path(__file__).parent
@@ -52,9 +52,14 @@ def dead_letters_to(stream: str) -> dict:
     return {"retry": {"attempts": 0}, "onFailure": {"stream": stream}}
 
 
-def reasons(kinesis, stream: str) -> list[str]:
-    """Why each dead letter is in a stream."""
-    letters = [json.loads(it["Data"]) for records in read_stream(kinesis, stream).values() for it in records]
+def reasons(kinesis, stream: str, at_least: int = 0) -> list[str]:
+    """Why each dead letter is in a stream. The target can have later records before `at_least` letters are there."""
+
+    def read() -> list[dict]:
+        return [json.loads(it["Data"]) for records in read_stream(kinesis, stream).values() for it in records]
+
+    eventually(lambda: at_least == 0 or len(read()) >= at_least, what=f"{at_least} dead letters")
+    letters = read()
     return [it["responseContext"]["errorMessage"] for it in letters]
 
 

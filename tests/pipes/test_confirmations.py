@@ -79,7 +79,7 @@ def test_a_webhook_gets_each_record_in_order_and_no_confirmed_one_again(kinesis,
     ]
     keys = [it.headers["idempotency-key"] for it in server.requests]
     assert keys[1] == keys[2] and len(set(keys)) == 4
-    assert [it[:3] for it in reasons(kinesis, failed)] == ["422"]
+    assert [it[:3] for it in reasons(kinesis, failed, at_least=1)] == ["422"]
     assert server.requests[0].path == "/hidden" and "hidden" not in process.log()
 
 
@@ -151,7 +151,7 @@ def test_a_throttled_copy_keeps_the_order_of_each_key(kinesis, make_stream, star
     eventually(lambda: {b"a3", b"b3"} <= set(copied), what="the last records")
     first_copies = sorted(dict.fromkeys(copied), key=lambda data: data[:1])
     assert first_copies == [b"a0", b"a1", b"a2", b"a3", b"b0", b"b1", b"b3"]
-    assert len(reasons(kinesis, failed)) == 1 and server.requests[0].signer()[1] == REGION
+    assert len(reasons(kinesis, failed, at_least=1)) == 1 and server.requests[0].signer()[1] == REGION
 
 
 def test_a_retry_puts_only_the_rest_of_an_aggregate(kinesis, make_stream, start_pipe, stand_in):  # noqa: F811

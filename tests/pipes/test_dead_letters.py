@@ -42,7 +42,7 @@ def test_one_member_of_an_aggregate_blocks_is_skipped_and_is_replayed(kinesis, s
     until_blocked(server, stream, "not_five")
     anabranch(server, "pipe", "skip", stream)
     eventually(lambda: ids(postgres, "members") == [0, 1, 2, 3, 4, 6, 7, 8, 9], what="the other members")
-    [reason] = reasons(kinesis, failures)
+    [reason] = reasons(kinesis, failures, at_least=1)
     assert "not_five" in reason
     postgres.query("ALTER TABLE members DROP CONSTRAINT not_five")
     assert anabranch(server, "pipe", "replay", stream, "--all").startswith("1 delivered, 0 dead-lettered again")
@@ -92,7 +92,7 @@ def test_a_function_never_gets_a_record_beyond_its_maximum_age(kinesis, make_str
     spec = {"to": {"function": {}}, "retry": {"maxAge": "1m", "bisect": False}, "onFailure": {"stream": failures}}
     function = start_function(HANDLER, start_pipe(manifests({stream: spec})).runtime_api)
     eventually(lambda: function.seen() == ["k new"], what="the new record alone")
-    assert reasons(kinesis, failures) == ["the record is older than retry.maxAge"]
+    assert reasons(kinesis, failures, at_least=1) == ["the record is older than retry.maxAge"]
 
 
 def test_with_only_a_maximum_age_a_repaired_target_loses_no_record(kinesis, server, make_stream, start_pipe, postgres):

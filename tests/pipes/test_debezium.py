@@ -136,7 +136,7 @@ def test_a_real_zero_in_a_key_is_deleted_if_the_event_or_the_table_shows_it(kine
 
     rows = lambda: postgres.query("SELECT id FROM zeros ORDER BY id")  # noqa: E731
     eventually(lambda: rows() == [(4,), (9,)], what="the deletions", details=rows)
-    [reason] = reasons(kinesis, failed)
+    [reason] = reasons(kinesis, failed, at_least=1)
     assert "the key field tenant" in reason
 
 
@@ -188,7 +188,7 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
     finally:
         search.close()
     causes = ["without the event's schema", "cannot keep the old value", "changes the key", "changes the key", "the key field id"]
-    assert [cause in reason for cause, reason in zip(causes, reasons(kinesis, failed), strict=True)] == [True] * 5
+    assert [cause in reason for cause, reason in zip(causes, reasons(kinesis, failed, at_least=5), strict=True)] == [True] * 5
 
 
 #: The type of each column, and its values in the rows of the source table.

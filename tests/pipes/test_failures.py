@@ -69,7 +69,7 @@ def test_a_value_that_its_type_cannot_read_costs_only_its_row(kinesis, make_stre
     put(kinesis, stream, {"id": 0}, *({"id": 9} | it for it in bad), {"id": 1})
     start_pipe(manifests({stream: to(postgres, "goods") | dead_letters_to(failed)}))
     until_rows(postgres, "goods", [0, 1])
-    assert len(reasons(kinesis, failed)) == len(bad)
+    assert len(reasons(kinesis, failed, at_least=len(bad))) == len(bad)
 
 
 FULL_QUEUE = """{0} (id int);
@@ -125,7 +125,7 @@ def test_with_on_failure_an_unknown_error_counts_while_another_shard_delivers(ki
 
         eventually(has_passed, seconds=90, what="the last record")
         assert [it for it in endpoint.taken if it != 9] == [0, 2, 3]
-    assert len(reasons(kinesis, failed)) == 1
+    assert len(reasons(kinesis, failed, at_least=1)) == 1
 
 
 @pytest.mark.nightly
@@ -137,7 +137,7 @@ def test_a_record_is_skipped_while_the_pipe_waits_for_its_target(server, kinesis
         eventually(lambda: listed(server, stream).get("WaitingAt"), seconds=60, what="the record in the status")
         anabranch(server, "pipe", "skip", stream)
         eventually(lambda: endpoint.taken == [0, 2, 3], seconds=60, what="the other records")
-    assert [it[:3] for it in reasons(kinesis, failed)] == ["503"]
+    assert [it[:3] for it in reasons(kinesis, failed, at_least=1)] == ["503"]
 
 
 @pytest.mark.nightly

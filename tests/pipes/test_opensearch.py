@@ -131,7 +131,7 @@ def test_a_record_for_a_closed_dated_index_can_be_skipped(server, kinesis, make_
     anabranch(server, "pipe", "skip", stream)
     put(kinesis, stream, {"n": 3, "at": "2026-02-01T00:00:00Z"})
     eventually(lambda: numbers(opensearch, f"{stream}-2026.02") == [0, 2, 3], seconds=40, what="the other documents")
-    assert reasons(kinesis, failed) == [f"index_closed_exception: closed (index {stream}-2026.01.31)"]
+    assert reasons(kinesis, failed, at_least=1) == [f"index_closed_exception: closed (index {stream}-2026.01.31)"]
 
 
 @pytest.mark.nightly

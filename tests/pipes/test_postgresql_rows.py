@@ -110,7 +110,7 @@ def test_a_valid_row_waits_for_its_table(kinesis, make_stream, start_pipe, postg
     assert error in pipe.log()
     postgres.query(repair.format(name))
     eventually(lambda: postgres.query(f"SELECT id FROM {name} ORDER BY id") == [(1,), (2,), (3,), (4,)], what="the valid rows")
-    assert len(reasons(kinesis, failed)) == 1
+    assert len(reasons(kinesis, failed, at_least=1)) == 1
 
 
 def test_a_row_without_its_partition_key_is_rejected_if_the_role_may_not_see_it(kinesis, make_stream, start_pipe, postgres, name):
@@ -123,7 +123,7 @@ def test_a_row_without_its_partition_key_is_rejected_if_the_role_may_not_see_it(
     url = postgres.url.replace("postgres@", f"{name}@")
     start_pipe(manifests({stream: {**to(postgres, table, url=url), **dead_letters_to(failed)}}))
     eventually(lambda: postgres.query(f"SELECT id FROM {table} ORDER BY id") == [(1,), (2,)], what="the valid rows")
-    assert reasons(kinesis, failed) == ['no partition of relation "events" found for row']
+    assert reasons(kinesis, failed, at_least=1) == ['no partition of relation "events" found for row']
 
 
 def test_the_text_null_waits_for_its_partition(server, kinesis, make_stream, start_pipe, postgres, name):
@@ -133,7 +133,7 @@ def test_the_text_null_waits_for_its_partition(server, kinesis, make_stream, sta
     start_pipe(manifests({stream: {**to(postgres, name), **dead_letters_to(failed)}})).wait_for("is blocked at record")
     postgres.query(f"CREATE TABLE {name}_rest PARTITION OF {name} DEFAULT")
     eventually(lambda: postgres.query(f"SELECT id FROM {name}") == [(2,)], what="the valid row")
-    assert len(reasons(kinesis, failed)) == 1
+    assert len(reasons(kinesis, failed, at_least=1)) == 1
 
 
 @pytest.mark.parametrize("attempts", [0, 2])

@@ -79,6 +79,7 @@ def test_a_false_alarm_is_called_off_and_does_not_spoil_the_next_failover(pair):
     role = 'anabranch_consumer_active{consumer="jobs",kind="queue",stream="orders"} 0'
     eventually(lambda: role in first.server.metrics(), seconds=40, what="the metric")
 
+    first.wait_for_copied_time()
     assert first.run("failover").count("continue at its own position") >= 2
     assert first.process("billing") == jobs(first) == set()
     wait_for_status(second, "standing by")
@@ -89,6 +90,7 @@ def test_a_false_alarm_is_called_off_and_does_not_spoil_the_next_failover(pair):
     second.wait_for_positions("billing", "jobs")
     waiting = first.write("waiting")
     second.run("pipe", "wait", "mirror-orders")
+    second.wait_for_copied_time()
     first.server.kill()
     second.run("failover")
     assert second.process("billing") == jobs(second) == waiting
@@ -131,6 +133,7 @@ def test_twins_that_began_later_make_no_consumer_skip_its_backlog(pair):
     first.run("pipe", "wait", "mirror-orders")
     leave_behind(first, second)
     first.wait_for_positions("billing")
+    first.wait_for_copied_time()
     wait_for_status(first, "The queue jobs is active at both sites")
 
     assert first.run("failover").count("continue at its own position") == 2
@@ -158,6 +161,7 @@ def test_twins_that_wait_at_latest_get_the_backlog(pair):
     second.run("queue", "create", "jobs", "--stream", "orders")
     assert jobs(second) == set()
     second.run("pipe", "wait", "mirror-orders")
+    second.wait_for_copied_time()
     first.server.kill()
     second.run("failover")
     assert second.process("billing") == jobs(second) == backlog | trial
@@ -190,6 +194,7 @@ def test_a_replayed_job_is_never_forgotten(pair):
     leave_behind(first, second)
     leave_behind(first, second)
     second.wait_for_positions("jobs")
+    second.wait_for_copied_time()
 
     first.link.silence()
     assert "1 replayed" in first.run("queue", "replay", "jobs", "--all")

@@ -164,6 +164,7 @@ def test_without_a_way_back_a_moved_consumer_starts_at_the_first_record_that_was
         leave_behind(first, second)
         leave_behind(first, second)
         second.wait_for_positions("billing")
+        second.wait_for_copied_time()
 
         leases, file = tmp_path / "leases.json", tmp_path / "mirror.yaml"
         leases.write_text(json.dumps({"Items": first.dynamodb.scan(TableName="billing")["Items"]}))
@@ -401,6 +402,7 @@ def test_a_partly_processed_aggregate_is_repeated_and_a_finished_one_is_not(tmp_
         second.run("pipe", "wait", "mirror-orders")
         leave_behind(first, second)
         second.wait_for_positions("finished")
+        second.wait_for_copied_time()
         second.run("failover")
         assert (len(second.process("partly")), second.process("finished")) == (1, set())
 

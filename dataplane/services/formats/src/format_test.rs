@@ -241,6 +241,20 @@ async fn a_message_that_would_change_is_not_encoded() {
 }
 
 #[tokio::test]
+async fn a_key_with_half_of_a_surrogate_pair_is_not_encoded() {
+    for (format, template) in [
+        (avro(r#"{"type": "map", "values": "int"}"#), r#"{"KEY":1}"#),
+        (protobuf(TYPES), r#"{"id":1,"value":{"KEY":1}}"#),
+    ] {
+        let half = template.replace("KEY", r"\ud800");
+        encode(&format, &half).await.expect_err(&half);
+        let backslash = template.replace("KEY", r"\\ud800");
+        let data = encode(&format, &backslash).await.expect(&backslash);
+        assert!(decode(&format, &data).contains(r#""\\ud800":1"#));
+    }
+}
+
+#[tokio::test]
 async fn a_time_without_a_zone_takes_no_offset() {
     for (kind, logical_type, time) in [
         ("long", "local-timestamp-millis", "2026-01-01T00:00:00"),

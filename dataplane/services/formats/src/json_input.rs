@@ -1,11 +1,23 @@
 //! Reads the values that both formats spell alike. Each function returns `None` if the value would change.
 
-use anabranch_json::Number;
+use std::borrow::Cow;
+
+use anabranch_json::{Node, Number};
 use jiff::Timestamp;
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::temporal::Pieces;
 
 use crate::writer::{EPOCH, TimeKind};
+
+/// The keys and values of a map. UTF-8 cannot hold a key with half of a surrogate pair.
+pub(crate) fn entries(map: Node<'_>) -> Option<Vec<(Cow<'_, str>, Node<'_>)>> {
+    // A key whose escapes were resolved is a copy, so a borrowed one with a backslash has kept them.
+    let checked = map.fields().map(|entry| match entry {
+        (Cow::Borrowed(key), _) if key.contains('\\') => None,
+        entry => Some(entry),
+    });
+    checked.collect()
+}
 
 pub(crate) fn float(text: &str) -> Option<f32> {
     Number::parse(text).map_or_else(|| text.parse().ok(), Number::to_f32)

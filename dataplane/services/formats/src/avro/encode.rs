@@ -11,7 +11,7 @@ use super::{
 };
 use crate::EncodeError;
 use crate::error::DEPTH_MAX;
-use crate::json_input::{double, float, nanos_of};
+use crate::json_input::{double, entries, float, nanos_of};
 use crate::writer::write_zigzag;
 
 type Encoding = Result<(), EncodeError>;
@@ -53,9 +53,9 @@ impl Schema {
                 output.extend(node.elements().next().map(|_| 0));
                 Some(())
             }
-            (Type::Map(values), Kind::Object) => {
-                write_count(node.fields().count(), output);
-                for (key, value) in node.fields() {
+            (Type::Map(values), Kind::Object) if let Some(entries) = entries(node) => {
+                write_count(entries.len(), output);
+                for (key, value) in entries {
                     write_bytes(key.as_bytes(), output);
                     self.write(values, value, place, output)?;
                 }

@@ -7,7 +7,7 @@ use prost_reflect::FieldDescriptor;
 use super::{Count, DELIMITED, Field, Form, GROUP, GROUP_END, Message, Schema, Value};
 use crate::EncodeError;
 use crate::error::DEPTH_MAX;
-use crate::json_input::{double, float, nanos_of};
+use crate::json_input::{double, entries, float, nanos_of};
 use crate::writer::{TimeKind, write_zigzag};
 
 type Encoding = Result<(), EncodeError>;
@@ -125,8 +125,10 @@ impl Schema {
                     self.write_value(&descriptor, field, item, depth, output)?;
                 }
             }
-            (Count::Map, Value::Message(index), Kind::Object) => {
-                for (key, value) in node.fields() {
+            (Count::Map, Value::Message(index), Kind::Object)
+                if let Some(entries) = entries(node) =>
+            {
+                for (key, value) in entries {
                     let entry = self.entry(&self.messages[index], &key, value, depth);
                     write_delimited(field.number, &entry.map_err(|it| it.within(&key))?, output);
                 }

@@ -11,8 +11,8 @@ import re
 from bench.cold import work
 from bench.comparison.shard_aims import OURS, Quantity
 from bench.page.quotes import replace
-from bench.page.run import IncompleteRunError, Report, Run
-from bench.page.tables import Cell, figures, paragraph
+from bench.page.run import IncompleteRunError, Report, Run, require_clean
+from bench.page.tables import figure, paragraph, table
 from bench.replicated.work import KAFKA
 from harness.limited_disk import BYTES_PER_SECOND, READS_PER_SECOND
 
@@ -37,21 +37,22 @@ def section(run: Run) -> str:
     if len(sizes) > 1:
         raise IncompleteRunError("the cold backlogs differ in size: measure all with the same --scale")
 
-    def cells(shards: str, load: str, quantity: Quantity) -> list[Cell]:
-        return [
-            Cell.median(list(report.at(work.KEY, system, shards, load)), quantity)
-            if shards in report.at(work.KEY, OURS)
-            else Cell("–")
-            for report, system in columns
-        ]
+    def cell(report: Report, system: str, shards: str, load: str, quantity: Quantity) -> str:
+        if shards not in report.at(work.KEY, OURS):
+            return "–"
+        measured = list(report.at(work.KEY, system, shards, load))
+        require_clean(measured, f"{system}, {work.ROW}, {shards} shards")
+        return figure(measured, quantity)
+
+    def row(title: str, shards: str, load: str, quantity: Quantity) -> list[str]:
+        return [title, *(cell(report, system, shards, load, quantity) for report, system in columns)]
 
     counts = sorted(run.single.at(work.KEY, OURS).items(), key=lambda item: int(item[0]))
-    rows = {
-        f"{shards} shards, calls of {result['batch']}": cells(shards, work.ALL_SHARDS, work.READ_RATE)
-        for shards, result in counts
-    }
+    rows = [
+        row(f"{shards} shards, calls of {result['batch']}", shards, work.ALL_SHARDS, work.READ_RATE) for shards, result in counts
+    ]
     disk_reads = dataclasses.replace(work.DISK_READS, unit="")
-    rows[f"One shard of {SCATTERED}: disk reads/MiB"] = cells(SCATTERED, work.ONE_SHARD, disk_reads)
+    rows.append(row(f"One shard of {SCATTERED}: disk reads/MiB", SCATTERED, work.ONE_SHARD, disk_reads))
     header = [
         report.content["title"] if system == OURS else report.at(work.KEY, system, SCATTERED)["name"]
         for report, system in columns
@@ -66,4 +67,4 @@ def section(run: Run) -> str:
         f"The figures are {'from one run' if count == 1 else f'medians of {count} runs'} of "
         f"the row `{work.ROW}`, on {machine['processors']} cores of {machine['processor']}."
     )
-    return f"## A cold backlog\n\n{paragraph(text)}\n\n{figures(['Workload', *header], rows)}\n\n"
+    return f"## A cold backlog\n\n{paragraph(text)}\n\n{table(['Workload', *header], rows)}\n\n"

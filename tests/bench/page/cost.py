@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from bench.comparison import runs
 from bench.page.quotes import ChangedPageError
 from bench.page.run import IncompleteRunError
+from bench.page.tables import two_digits
 from bench.replicated import zone_aims
 
 SHARDS = 80
@@ -112,6 +113,11 @@ def dollars(amount: float) -> str:
     return f"{float(f'{amount:.2g}'):,.0f}"
 
 
+def factor(value: float) -> str:
+    """The noise of the packet counters hides thousandths."""
+    return two_digits(value) if value >= 1 else f"{value:.2f}"
+
+
 def verdict(case: str, bill: float) -> str:
     theirs = kinesis(RATES[-1])
     shares = " and ".join(f"{float(f'{100 * bill / theirs[mode]:.2g}'):.0f} % of {mode}" for mode in ("provisioned", "on-demand"))
@@ -123,7 +129,7 @@ def verdict(case: str, bill: float) -> str:
 
 
 def page(template: str, result: dict, sizing: str) -> str:
-    if problems := "".join(zone_aims.troubles(result[load]) for load in zone_aims.AIMS):
+    if problems := "".join(zone_aims.troubles(result[load]) for load in (*zone_aims.AIMS, zone_aims.TINY)):
         raise IncompleteRunError(f"the row zones had problems{problems}")
     traffic = {load: max(0, zone_aims.traffic(result, load).median) for load in zone_aims.AIMS}
     reads = CONSUMERS * traffic[zone_aims.POLL]
@@ -140,10 +146,12 @@ def page(template: str, result: dict, sizing: str) -> str:
     table += [row(f"Anabranch, {case}", bills) for case, bills in by_price]
     table += [row(f"Kinesis, {mode}", [kinesis(rate)[mode] for rate in RATES]) for mode in kinesis(1)]
     return template.format(
-        traffic="\n".join(f"| {aim.title} | {traffic[load]:.2f} |" for load, aim in zone_aims.AIMS.items()),
+        traffic="\n".join(f"| {aim.title} | {factor(traffic[load])} |" for load, aim in zone_aims.AIMS.items()),
+        tiny_record=zone_aims.TINY_RECORD_BYTES,
+        tiny_traffic=two_digits(runs.median(result[zone_aims.TINY], zone_aims.per_record)),
         shards=SHARDS,
-        shard_rate=runs.median(result[zone_aims.POLL], runs.rate) / SHARDS,
-        record_bytes=result[zone_aims.JSON][0]["generators"][0]["recordBytes"],
+        shard_rate=two_digits(runs.median(result[zone_aims.POLL], runs.rate) / SHARDS),
+        record_bytes=two_digits(result[zone_aims.JSON][0]["generators"][0]["recordBytes"]),
         bills="\n".join(table),
         example=example(cases["JSON"], planned_cores(sizing)),
         verdict=f"At {RATES[-1]} MiB/s:\n\n" + "\n".join(verdict(case, bills[-1]) for case, bills in ours.items()),

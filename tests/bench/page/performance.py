@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from bench.comparison import runs, shard_aims
 from bench.comparison.runs import ONLY, Runs
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Quantity
-from bench.page.run import FERROKINESIS, SHARD_COUNTS, IncompleteRunError, Report, Run
-from bench.page.tables import Cell, figures, paragraph, two_digits
-from bench.replicated import day_costs
-from bench.replicated.work import BACKLOG_RECORDS, KAFKA, KAFKA_TLS, NATS, ORDINARY_DAY, PLAIN, ROWS, steady_rate
+from bench.page import day
+from bench.page.run import FERROKINESIS, SHARD_COUNTS, Report, Run, require_clean, require_rate
+from bench.page.tables import figure, paragraph, table, two_digits
+from bench.replicated.work import BACKLOG_RECORDS, KAFKA, KAFKA_TLS, NATS, PLAIN, ROWS, steady_rate
 
 
 @dataclass(frozen=True)
@@ -28,18 +28,13 @@ class Line:
         # Kafka has one load in each row.
         return report.runs(self.row, self.shards, ONLY if system == KAFKA else self.load, system)
 
-    def cell(self, report: Report, system: str = shard_aims.OURS) -> Cell:
+    def cell(self, report: Report, system: str = shard_aims.OURS) -> str:
         reports = self.runs(report, system)
+        what = f"{system}, {self.row}, {self.shards} shards"
         if self.row in ("paced", "fan-out"):
-            require_rate(reports, steady_rate(self.shards), f"{system}, {self.row}, {self.shards} shards")
-        return Cell.median(reports, self.quantity)
-
-
-def require_rate(reports: Runs, records_per_second: int, what: str) -> None:
-    """A figure at a rate that the system did not hold is no result."""
-    if not runs.holds(reports, records_per_second):
-        reached = runs.median(reports, runs.rate)
-        raise IncompleteRunError(f"{what} reached only {reached:,.0f} of {records_per_second:,} records/s")
+            require_rate(reports, steady_rate(self.shards), what)
+        require_clean(reports, what)
+        return figure(reports, self.quantity)
 
 
 def put_records(shards: int) -> Line:
@@ -84,7 +79,7 @@ def page(template: str, run: Run) -> str:
         batches=beside(replicated, PUT_RECORDS, KAFKA, KAFKA_TLS),
         steady_rates_and_reads=beside(replicated, (*STEADY, BACKLOG, PLAIN_BACKLOG), KAFKA),
         backlog=f"{BACKLOG_RECORDS:,}",
-        ordinary_day=ordinary_day(replicated),
+        ordinary_day=day.section(replicated),
         consumers=consumers(replicated),
         failover=failover(replicated.result("failover", 1000)),
     )
@@ -105,74 +100,41 @@ def method(run: Run) -> str:
     ]
     count = min(map(len, all_runs))
     seconds = put_records(4).runs(run.replicated)[0]["seconds"]
-    deviation = max(abs(runs.rate(it) / runs.median(reports, runs.rate) - 1) for reports in all_runs for it in reports)
-    return (
-        f"A figure in a table is the median of {count} runs of {seconds:.0f} s. "
-        f"A run of `PutRecords` differed from its median by up to {percent(deviation)}"
-    )
+    return f"A figure in a table is the median of {count} runs of {seconds:.0f} s. Any other is from one run"
 
 
 def beside(report: Report, lines: tuple[Line, ...], *peers: str) -> str:
-    rows = {line.title: [line.cell(report), *(line.cell(report, peer) for peer in peers)] for line in lines}
-    return figures(["Workload", "Anabranch", *(str(report.at("versions", peer)) for peer in peers)], rows)
+    rows = [[line.title, line.cell(report), *(line.cell(report, peer) for peer in peers)] for line in lines]
+    return table(["Workload", "Anabranch", *(str(report.at("versions", peer)) for peer in peers)], rows)
 
 
 def resources(single: Report) -> str:
     cold = single.at("cold")
-    empty, shards, streams = (single.at("idle", case)["residentMib"] for case in ("empty", "1000 shards", "10000 streams"))
-    megabytes = two_digits(cold["read"]["megabytesPerSecond"])
+    empty, shards, streams = (
+        two_digits(single.at("idle", case)["residentMib"]) for case in ("empty", "1000 shards", "10000 streams")
+    )
     return paragraph(
-        f"These figures are from one run each. `GetRecords` reads {megabytes} MB/s from disk. "
-        f"With `PutRecords`, the server writes {cold['writeAmplification']:.2f} bytes to disk for each byte of a record. "
-        f"The idle server uses {empty:.0f} MiB of memory when it is empty, {shards:.0f} MiB with 1,000 shards that have records, "
-        f"and {streams:.0f} MiB with 10,000 streams."
+        f"`GetRecords` reads {two_digits(cold['read']['megabytesPerSecond'])} MB/s from disk. "
+        f"With `PutRecords`, the server writes {two_digits(cold['writeAmplification'])} bytes to disk for each byte of a record. "
+        f"The idle server uses {empty} MiB of memory when it is empty, {shards} MiB with 1,000 shards that have records, "
+        f"and {streams} MiB with 10,000 streams."
     )
-
-
-def ordinary_day(replicated: Report) -> str:
-    (shards,) = ROWS[ORDINARY_DAY]
-
-    def packets(reports: Runs) -> Cell:
-        return Cell(two_digits(runs.median(reports, day_costs.PACKETS.metric)))
-
-    rows = {}
-    for calls in day_costs.LOADS:
-        for pods in day_costs.POD_COUNTS:
-            title = calls.title(pods)
-            ours = replicated.runs(ORDINARY_DAY, shards, title)
-            theirs = replicated.runs(ORDINARY_DAY, shards, title, KAFKA)
-            require_rate(ours, calls.records_per_second, f"{shard_aims.OURS}, {title}")
-            require_rate(theirs, calls.records_per_second, f"{KAFKA}, {title}")
-            rows[f"A record in {title}"] = [Cell.median(ours, day_costs.CPU), packets(ours), Cell.median(theirs, day_costs.CPU)]
-    for reads in day_costs.READS:
-        # A run of reads with problems fails its row, and that of the empty polls rightly has no records.
-        reports = replicated.runs(ORDINARY_DAY, shards, reads.title(shards))
-        cpu_time = Cell(Cell.median(reports, day_costs.CPU).text)
-        rows[f"{reads.title(shards)}, {day_costs.READ_PODS} pods"] = [cpu_time, packets(reports), Cell("–")]
-    text = (
-        f"The stream has {shards} shards, and its load is far below what it could take. The figures are what the gateway and the "
-        "shard pods use in addition for one record or one read. A consumer polls each shard once a second, or subscribes to it. "
-        f"Kafka always has three brokers, and takes turns with Anabranch in runs of {ours[0]['plannedSeconds']} s."
-    )
-    header = ["Work", "CPU time", "Packets sent", f"{replicated.at('versions', KAFKA)}: CPU time"]
-    return f"{paragraph(text)}\n\n{figures(header, rows)}"
 
 
 def consumers(replicated: Report) -> str:
     result = replicated.result("consumers", 800)
-    rows = {"None": [Line("", RATE, "consumers", 800, "alone").cell(replicated), Cell("100 %"), Cell("–")]}
+    rows = [["None", Line("", RATE, "consumers", 800, "alone").cell(replicated), "100 %", "–"]]
     for how, title in (("poll", "`GetRecords`, once a second"), ("subscribe", "`SubscribeToShard`")):
         rate = Line(title, RATE, "consumers", 800, how).cell(replicated)
-        lag = Cell(f"{two_digits(runs.median(result[how], shard_aims.largest_lag))} s")
-        rows[title] = [rate, Cell(percent(shard_aims.kept_share(result, how))), lag]
-    return figures(["Consumers", "`PutRecords`", "Share", "Largest lag"], rows)
+        lag = f"{two_digits(runs.median(result[how], shard_aims.largest_lag))} s"
+        rows.append([title, rate, percent(shard_aims.kept_share(result, how)), lag])
+    return table(["Consumers", "`PutRecords`", "Share", "Largest lag"], rows)
 
 
 def failover(result: dict) -> str:
     return paragraph(
-        f"A stream with 1,000 shards takes 2,000 records/s, and the pod that leads {result['led']} of the shards gets `SIGKILL`. "
-        f"In one run, every shard had acknowledged a new record after {result['seconds']:.1f} s. "
-        f"Without a crash, the same puts take {result['healthySeconds']:.2f} s."
+        "A stream with 1,000 shards on three pods takes 2,000 records/s, and the pod that leads the most shards gets `SIGKILL`. "
+        f"Every shard has acknowledged a new record after {two_digits(result['seconds'])} s."
     )
 
 

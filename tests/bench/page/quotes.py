@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import re
 
-from bench.comparison import runs
-from bench.comparison.shard_aims import OURS
 from bench.page.performance import BACKLOG, Line, put_records
 from bench.page.run import FERROKINESIS, Report, Run
-from bench.page.tables import table, two_digits
+from bench.page.tables import table
 from bench.replicated.work import KAFKA, NATS
 
 PEERS = {FERROKINESIS: "ferrokinesis, in memory", NATS: "NATS JetStream, with fsync", KAFKA: "Kafka, without fsync"}
@@ -28,11 +26,7 @@ def readme(text: str, run: Run) -> str:
 
 
 def headline(set_up: str, line: Line, report: Report, peer: str) -> list[str]:
-    def figure(system: str) -> str:
-        reports = line.runs(report, system)
-        return f"{two_digits(runs.median(reports, line.quantity.metric))} {line.quantity.unit}{runs.troubles(reports)}"
-
-    return [f"{set_up}, {line.title}", figure(OURS), PEERS[peer], figure(peer)]
+    return [f"{set_up}, {line.title}", line.cell(report), PEERS[peer], line.cell(report, peer)]
 
 
 def replace(text: str, pattern: str, new: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from bench.cold.work import KEY
-from bench.comparison.runs import ONLY, Runs
+from bench.comparison.runs import ONLY, Runs, holds, median, rate, troubles
 from bench.comparison.shard_aims import OURS
 
 FERROKINESIS = "ferrokinesis"
@@ -14,6 +14,18 @@ SHARD_COUNTS = (4, 80, 800)
 
 class IncompleteRunError(Exception):
     """A measurement that the pages show failed, or is not in the report."""
+
+
+def require_rate(reports: Runs, records_per_second: int, what: str) -> None:
+    """A figure at a rate that the system did not hold is no result."""
+    if not holds(reports, records_per_second):
+        raise IncompleteRunError(f"{what} reached only {median(reports, rate):,.0f} of {records_per_second:,} records/s")
+
+
+def require_clean(reports: Runs, what: str) -> None:
+    """Neither is a figure from runs with errors or restarts, or of a system that was not warm."""
+    if problems := troubles(reports):
+        raise IncompleteRunError(f"{what} had problems{problems}")
 
 
 @dataclass(frozen=True)

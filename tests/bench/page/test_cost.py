@@ -12,7 +12,7 @@ SIZING = "for 10,000 records/s, plan 2 cores across the shard pods and 0.5 acros
 
 def runs(crossed: int, *read_rates: int) -> list[dict]:
     """Three generators put 3,000 bytes in all, at 30 records/s."""
-    generators: list[dict] = [{"bytes": 1000, "recordsPerSecond": 10, "recordBytes": 100} for _ in range(3)]
+    generators: list[dict] = [{"bytes": 1000, "records": 10, "recordsPerSecond": 10, "recordBytes": 100} for _ in range(3)]
     for generator, rate in zip(generators, read_rates, strict=False):
         generator["consumers"] = {"recordsPerSecond": rate, "errors": {}}
     return [{"recordsPerSecond": 30, "bytesBetweenZones": crossed, "generators": generators}]
@@ -20,12 +20,14 @@ def runs(crossed: int, *read_rates: int) -> list[dict]:
 
 def page(both: list[dict]) -> str:
     result = {"random": runs(9000), "json": runs(2400), "poll": runs(3300, 30, 30, 30), "subscribe": runs(2940, 27), "both": both}
+    result["tiny"] = runs(3700)
     return cost.page(pages.COST_TEMPLATE.read_text(), result, SIZING)
 
 
 def test_the_bill_follows_from_the_counters() -> None:
     text = page(runs(3300, 30, 30))
     assert "polling consumer | 0.10 |" in text and "each subscriber | 0.20 |" in text
+    assert "sends 120 bytes between zones" in text
     # At 100 MiB/s: $897 for nodes, $2,531 for volumes, and $5,133 for one crossing of each byte.
     assert "| Anabranch, JSON | 290 | 980 | 8,600 |" in text
     assert "100 MiB/s of JSON costs $900 for 26 cores, $2,500 for volumes and $5,100 for traffic." in text

@@ -98,18 +98,15 @@ def test_the_page_has_medians_and_no_aims(single, replicated):
     assert "| `PutRecords`, 80 shards | 20,000 records/s | 10,000 records/s | 7,000 records/s |" in page
     assert "| `SubscribeToShard` | 10,000 records/s | 50 % | 1.2 s |" in page
     assert "CBOR without TLS | 30,000 records/s | 10,000 records/s |" in page
-    assert "differed from its median by up to 100 %" in page
     assert "median of 3 runs of 3 s" in page
     assert "after 2.5 s" in " ".join(page.split())
     assert not re.search(r"\baims?\b|missed", page)
 
 
-def test_an_ordinary_day_has_the_runs_of_kafka_that_took_turns_with_each_pool(single: dict, replicated: dict) -> None:
-    replicated["manyShards"]["Kafka"][ORDINARY_DAY]["120"]["100 single puts a second, 3 pods"][0]["errors"] = {"failed": 2}
+def test_an_ordinary_day_has_the_lower_figure_of_kafka(single: dict, replicated: dict) -> None:
     page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
-    assert "| A record in 20 calls of 50 a second, 12 pods | 120 µs | 0.25 | 240 µs |" in page
-    assert "| A poll with 17 records, 3 pods | 300 µs | 0.25 | – |" in page
-    assert "* A record in 100 single puts a second, 3 pods (Kafka 4: CPU time): 2 × failed\n" in page
+    assert "| A record in a call of 50 | 27 µs | 3.0 µs | 60 µs |\n| The same on 12 pods | 110 µs | 12 µs | – |" in page
+    assert "| A single put | 27 µs | 3.0 µs | 60 µs |\n| A poll | 270 µs | 30 µs | – |" in page
     del replicated["manyShards"]["Kafka"][ORDINARY_DAY]
     with pytest.raises(IncompleteRunError, match="Kafka/ordinary-day/120"):
         pages.texts(Run.of([single, replicated]))
@@ -128,10 +125,8 @@ def test_each_headline_is_a_row_of_the_page(single, replicated):
 def test_sizing_plans_twice_the_cpu_time_of_the_load_of_its_example(single, replicated):
     run = Run.of([single, replicated])
     text = pages.texts(run)[pages.SIZING]
-    assert "| A record in a call of 500, on 12 pods | 108 µs | 12.0 µs |" in text
-    assert "| An event" not in text
     words = " ".join(text.split())
-    assert "10,000 × 27.0 µs for puts, 32 × 270 µs for polls, and 20,000 × 30.0 µs for the records" in words
+    assert "With 32 polls and 20,000 records read in a second, the shard pods use 0.88 cores" in words
     assert "plan 1.8 cores across the shard pods and 0.27 across" in words
     assert cost.planned_cores(text) == pytest.approx(0.1024 * 2.07)
     assert sizing.page(text, run) == text
@@ -145,20 +140,17 @@ def test_a_missed_rate_writes_no_page(single, replicated):
         pages.texts(Run.of([single, replicated]))
 
 
-def test_a_peer_that_was_not_warm_is_named_below_its_table(single, replicated):
+def test_a_peer_that_was_not_warm_writes_no_page(single, replicated):
     replicated["manyShards"]["Kafka"]["shards"]["4"]["runs"] = runs(isWarm=False)
-    page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
-    assert "| `PutRecords`, 4 shards | 20,000 records/s | 20,000 records/s |" in page
-    assert "* `PutRecords`, 4 shards (Kafka 4): 3 × run before it was warm\n" in page
+    with pytest.raises(IncompleteRunError, match="Kafka, shards, 4 shards had problems; 3 × run before it was warm"):
+        pages.texts(Run.of([single, replicated]))
 
 
 def test_the_next_pages_are_short_enough_and_have_one_value_in_a_cell(single, replicated):
     texts = pages.texts(Run.of([single, replicated]))
-    for name in (pages.PERFORMANCE, pages.SIZING):
-        # A run with problems adds some lines.
-        assert len(texts[name].split()) <= PAGE_WORDS_MAX - 100
-        rows = [line.split("|")[2:-1] for line in texts[name].splitlines() if re.search(r"\| [\d,.]+ \S+ \|", line)]
-        assert rows and [cell for row in rows for cell in row if len(re.findall(r"\d[\d,.]*", cell)) > 1] == []
+    assert all(len(texts[name].split()) <= PAGE_WORDS_MAX for name in (pages.PERFORMANCE, pages.SIZING))
+    rows = [line.split("|")[2:-1] for line in texts[pages.PERFORMANCE].splitlines() if re.search(r"\| [\d,.]+ \S+ \|", line)]
+    assert rows and [cell for row in rows for cell in row if len(re.findall(r"\d[\d,.]*", cell)) > 1] == []
 
 
 def test_a_failed_row_writes_no_page_until_it_is_repeated(single, replicated):
@@ -197,11 +189,10 @@ def test_a_cold_backlog_alone_changes_only_its_figures_and_other_runs_keep_them(
     assert cold.page(rest, rest, Run.of([single])) == rest
 
 
-def test_the_errors_of_a_cold_figure_follow_its_table(cold_backlog: dict) -> None:
+def test_a_cold_backlog_with_errors_writes_no_page(cold_backlog: dict) -> None:
     cold_backlog[work.KEY]["anabranch"]["200"][work.ALL_SHARDS][0]["errors"] = {"Throttled": 9}
-    page = pages.texts(Run.of([cold_backlog]))[pages.PERFORMANCE]
-    assert "| 110 MB/s | 120 MB/s |" in page
-    assert "* 200 shards, calls of 100 (Single server): 9 × Throttled\n" in page
+    with pytest.raises(IncompleteRunError, match="200 shards had problems; 9 × Throttled"):
+        pages.texts(Run.of([cold_backlog]))
 
 
 def test_a_cold_backlog_is_judged_and_needs_its_peer(cold_backlog: dict) -> None:

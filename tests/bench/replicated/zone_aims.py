@@ -10,6 +10,9 @@ from bench.comparison.runs import Runs, Spread
 
 RANDOM, JSON, POLL, SUBSCRIBE, BOTH, PACED = "random", "json", "poll", "subscribe", "both", "paced"
 PACE = 2_000
+TINY = "tiny"
+#: Hardly more than the place of a record in an object. So this load shows what puts through a bucket would still send.
+TINY_RECORD_BYTES = 16
 #: Consumers that read less than this share of the records would make the traffic look too low.
 READ_SHARE_MIN = 0.8
 
@@ -53,6 +56,10 @@ def per_byte_put(report: dict) -> float:
     return report["bytesBetweenZones"] / sum(it["bytes"] for it in report["generators"])
 
 
+def per_record(report: dict) -> float:
+    return report["bytesBetweenZones"] / sum(it["records"] for it in report["generators"])
+
+
 def read_shares(report: dict) -> list[float]:
     """For each consumer beside the puts, the share of the records that it has read."""
     consumers = (it["consumers"] for it in report["generators"] if isinstance(it.get("consumers"), dict))
@@ -80,6 +87,8 @@ def judge(shards: int, ours: dict[str, Runs], _others: dict[str, dict]) -> list[
         measured = figure.text("bytes between zones for a byte") + problems
         is_met = figure.median <= aim.bytes_max and not problems
         rows.append(Row(f"{aim.title}, {shards:,} shards", f"at most {aim.bytes_max}", measured, is_met))
+    tiny = Spread.of(ours[TINY], per_record).text("bytes between zones") + troubles(ours[TINY])
+    rows.append(Row(f"Put, a record of {TINY_RECORD_BYTES} bytes", "–", tiny, None))
     for load, price in PRICES.items():
         rows.append(price.aim.judge(price.title, ours[load], ours.get(baseline(load))))
     if before := ours.get(baseline(PACED)):

@@ -60,6 +60,7 @@ def measure(bed: Testbed, shards: int, plan: Plan) -> dict:
         loads = {
             zone_aims.RANDOM: random,
             zone_aims.JSON: puts,
+            zone_aims.TINY: [(*put, f"--record-size={zone_aims.TINY_RECORD_BYTES}") for put in random],
             zone_aims.POLL: polling,
             zone_aims.SUBSCRIBE: [subscribing, *puts[1:]],
             zone_aims.BOTH: [subscribing, polling[1], puts[2]],

@@ -8,7 +8,8 @@ from typing import Any
 
 import yaml
 
-from reference.markdown import SourceError, code, document, prose, table
+from reference.markdown import SourceError, code, codes, document, link, prose, table
+from reference.repeats import Repeats
 from reference.schema import Schema, type_name
 
 HEADER = ("Value", "Type", "Default", "Description")
@@ -24,22 +25,27 @@ def page(chart: Path) -> str:
     text = (chart / "values.yaml").read_text(encoding="utf-8")
     values, schema = yaml.safe_load(text), json.loads((chart / "values.schema.json").read_text(encoding="utf-8"))
     keys = list(_keys(text))
+    repeats = Repeats()
 
-    def rows(paths: list[tuple[KeyPath, str]]) -> Iterator[tuple[str, str, str, str]]:
+    def rows(heading: str, paths: list[tuple[KeyPath, str]]) -> Iterator[tuple[str, ...]]:
+        entries = {}
         for path, comment in paths:
             name = ".".join(path)
             if not comment:
                 raise SourceError(f"the value {name} has no comment in values.yaml")
-            yield code(name), type_name(_schema_at(schema, path)), code(_value_at(values, path)), comment
+            entries[name] = path[1:], type_name(_schema_at(schema, path)), code(_value_at(values, path)), comment
+        own, earlier = repeats.split(heading, entries)
+        yield from ((code(name), *entries[name][1:]) for name in own)
+        yield from ((codes(names), "", "", f"As in {link(first, first)}.") for first, names in earlier.items())
 
     # A nested group with a comment, such as `resources`, is one value.
     whole = {path for path, comment, is_group in keys if is_group and comment and len(path) > 1}
     leaves = [(path, comment) for path, comment, is_group in keys if (path in whole or not is_group) and path[:-1] not in whole]
-    blocks = [INTRODUCTION, "## General", table(HEADER, rows([leaf for leaf in leaves if len(leaf[0]) == 1]))]
+    blocks = [INTRODUCTION, "## General", table(HEADER, rows("General", [leaf for leaf in leaves if len(leaf[0]) == 1]))]
     for path, comment, is_group in keys:
         if is_group and len(path) == 1:
             members = [leaf for leaf in leaves if leaf[0][0] == path[0]]
-            blocks += [f"## {path[0]}", prose(comment), table(HEADER, rows(members))]
+            blocks += [f"## {path[0]}", prose(comment), table(HEADER, rows(path[0], members))]
     return document("Chart value reference", "charts/anabranch/values.yaml", blocks)
 
 

@@ -5,27 +5,37 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from reference.help_text import Argument, Command, commands
-from reference.markdown import code, codes, document, prose, sentence, table
+from reference.markdown import code, codes, document, link, prose, sentence, table
+from reference.repeats import Repeats
 
 BINARIES = ("anabranch", "anabranch-operator")
-#: A flag that this many commands have, with the same help, is described once.
+#: An argument that this many commands have, with the same help, is described once.
 SHARED_MIN = 3
 INTRODUCTION = """\
 Every command and flag, as in `--help`. All commands also take `--help` and `--version`. `anabranch bench` runs the binary
-`anabranch-bench`, which must be beside `anabranch` or on the `PATH`."""
+`anabranch-bench`, which must be beside `anabranch` or on the `PATH`. Arguments that many commands take are described under
+[Shared flags](#shared-flags)."""
 
 
 def page(folder: Path) -> str:
     named = {" ".join([name, *command.words]): command for name in BINARIES for command in commands(folder / name)}
     shared = _shared(named.values())
-    rows = [(_link(code(name), name), command.about.split("\n\n")[0]) for name, command in named.items()]
-    blocks = [INTRODUCTION, table(("Command", "Purpose"), rows)]
+    blocks = [INTRODUCTION, table(("Command", "Purpose", "Subcommands"), _index(named))]
+    repeats = Repeats()
     for name, command in named.items():
-        blocks += _section(name, command, shared)
+        blocks += _section(name, command, shared, repeats)
     blocks.append("## Shared flags")
     for heading, arguments in _by_heading(shared).items():
         blocks += [f"### {heading}", _table(arguments)]
     return document("Command line reference", "the help of the binaries", blocks)
+
+
+def _index(named: dict[str, Command]) -> Iterator[tuple[str, str, str]]:
+    for name, command in named.items():
+        if len(command.words) <= 1:
+            below = [other for other in named if command.words and other.startswith(f"{name} ")]
+            links = ", ".join(link(code(other.removeprefix(f"{name} ")), other) for other in below)
+            yield link(code(name), name), command.about.split("\n\n")[0], links
 
 
 def _shared(all_commands: Iterable[Command]) -> list[Argument]:
@@ -33,7 +43,7 @@ def _shared(all_commands: Iterable[Command]) -> list[Argument]:
     uses: dict[Argument, int] = defaultdict(int)
     for command in all_commands:
         for argument in _listed(command):
-            uses[argument] += argument.name.startswith("--")
+            uses[argument] += 1
     by_name = {argument.name: argument for argument in sorted(uses, key=uses.__getitem__) if uses[argument] >= SHARED_MIN}
     return [argument for argument in uses if argument in by_name.values()]
 
@@ -49,14 +59,20 @@ def _listed(command: Command) -> list[Argument]:
     return [argument for argument in command.arguments if argument.name not in ("--help", "--version")]
 
 
-def _section(name: str, command: Command, shared: list[Argument]) -> Iterator[str]:
+def _section(name: str, command: Command, shared: list[Argument], repeats: Repeats) -> Iterator[str]:
     yield f"## {name}"
     for paragraph in command.about.split("\n\n"):
         # Aligned columns need a fixed width.
         yield _block(paragraph) if "  " in paragraph else prose(sentence(paragraph))
-    yield _block(command.usage)
-    yield _table(argument for argument in _listed(command) if argument not in shared)
-    if groups := _by_heading(argument for argument in command.arguments if argument in shared):
+    if command.usage != f"{name} [OPTIONS]":
+        yield _block(command.usage)
+    arguments = {argument.name: argument for argument in _listed(command) if argument not in shared}
+    own, earlier = repeats.split(name, arguments)
+    yield _table(arguments[it] for it in own)
+    for first, names in earlier.items():
+        yield f"As for {link(code(first), first)}: {codes(names)}."
+    # The usage names the positional arguments.
+    if groups := _by_heading(it for it in command.arguments if it in shared and it.name.startswith("--")):
         yield f"Shared flags: {', '.join(_group(heading, group, shared) for heading, group in groups.items())}."
     if command.afterword:
         yield _block(command.afterword)
@@ -64,12 +80,8 @@ def _section(name: str, command: Command, shared: list[Argument]) -> Iterator[st
 
 def _group(heading: str, flags: list[Argument], shared: list[Argument]) -> str:
     """Names the `flags` only if they are not all that the heading has."""
-    link = _link(heading, heading)
-    return link if set(flags) == set(_by_heading(shared)[heading]) else f"{link} ({codes(it.name for it in flags)})"
-
-
-def _link(text: str, heading: str) -> str:
-    return f"[{text}](#{heading.lower().replace(' ', '-')})"
+    whole = link(heading, heading)
+    return whole if set(flags) == set(_by_heading(shared)[heading]) else f"{whole} ({codes(it.name for it in flags)})"
 
 
 def _block(text: str) -> str:

@@ -5,17 +5,22 @@ from pathlib import Path
 
 import yaml
 
-from reference.markdown import SourceError, code, codes, document, prose, sentence, table
+from reference.markdown import SourceError, code, codes, document, link, prose, sentence, table
+from reference.repeats import Repeats
 from reference.schema import Schema, type_name
 
 #: The kinds that users write come first. Others follow by name.
 FIRST = ("DataStream", "Pipe", "Queue", "StreamConsumer", "Reshard", "ShardPool")
 #: An object with at least this many fields is described only where it first appears.
-REPEATED_FIELDS_MIN = 4
+REPEATED_FIELDS_MIN = 2
+#: So is a description or a validation message with at least this many words.
+REPEATED_WORDS_MIN = 15
 INTRODUCTION = """\
 Every field of every kind, as in `kubectl explain`. [Kubernetes](../deploy/kubernetes.md) and [Pipes](../pipes/index.md) have
 examples. `[]` stands for each element of a list. A required field is needed only if its parent is set. "Validation" quotes the
-errors for invalid values."""
+errors for invalid values. The values of an enum are in its description."""
+
+Row = tuple[str, str, str, str]
 
 
 def page(folder: Path) -> str:
@@ -23,39 +28,77 @@ def page(folder: Path) -> str:
     by_kind = {definition["names"]["kind"]: definition for definition in definitions}
     kinds = [*FIRST, *sorted(set(by_kind) - set(FIRST))]
     contents = " · ".join(f"[{kind}](#{kind.lower()})" for kind in kinds)
-    described: dict[str, str] = {}
-    sections = (block for kind in kinds for block in _kind(kind, by_kind[kind], described))
+    writer = _Writer()
+    sections = (block for kind in kinds for block in writer.kind(kind, by_kind[kind]))
     return document("Custom resource reference", "crds/yaml", [INTRODUCTION, contents, *sections])
 
 
-def _kind(kind: str, definition: Schema, described: dict[str, str]) -> Iterator[str]:
-    (version,) = definition["versions"]
-    schema, names = version["schema"]["openAPIV3Schema"], definition["names"]
-    yield f"## {kind}"
-    yield _description(kind, schema)
-    aliases = codes([names["plural"], *names.get("shortNames", [])])
-    yield f"`apiVersion: {definition['group']}/{version['name']}`. Names for kubectl: {aliases}."
-    for part in ("spec", "status"):
-        yield f"### {kind} {part}"
-        yield prose(_description(part, schema["properties"][part]))
-        rows = _rows(f"[{kind} {part}](#{kind.lower()}-{part})", schema["properties"][part], described)
-        yield table(("Field", "Type", "Default", "Description"), rows)
+class _Writer:
+    """Writes the sections in order, and refers to what an earlier row has said."""
 
+    def __init__(self) -> None:
+        self._siblings = Repeats()
+        # Links to the first row with a schema, with the fields of an object, and with a message as its only one.
+        self._fields: dict[str, str] = {}
+        self._objects: dict[str, str] = {}
+        self._messages: dict[str, str] = {}
 
-def _rows(section: str, schema: Schema, described: dict[str, str], prefix: str = "") -> Iterator[tuple[str, str, str, str]]:
-    """`described` says where the page has each object so far."""
-    for name, field in schema.get("properties", {}).items():
-        path = prefix + name
-        cells = code(path), type_name(field), _default(field, name in schema.get("required", ()))
+    def kind(self, kind: str, definition: Schema) -> Iterator[str]:
+        (version,) = definition["versions"]
+        schema, names = version["schema"]["openAPIV3Schema"], definition["names"]
+        yield f"## {kind}"
+        yield self._description(kind, schema)
+        aliases = codes([names["plural"], *names.get("shortNames", [])])
+        yield f"`apiVersion: {definition['group']}/{version['name']}`. Names for kubectl: {aliases}."
+        for part in ("spec", "status"):
+            yield f"### {kind} {part}"
+            yield prose(self._description(part, schema["properties"][part]))
+            yield table(("Field", "Type", "Default", "Description"), self._rows(f"{kind} {part}", schema["properties"][part]))
+
+    def _rows(self, section: str, schema: Schema, prefix: str = "") -> Iterator[Row]:
+        fields, required = schema.get("properties", {}), schema.get("required", ())
+        place = _reference(section, prefix.removesuffix("."))
+        own, earlier = self._siblings.split(place, {name: repr((name, name in required, it)) for name, it in fields.items()})
+        for first, names in earlier.items():
+            yield codes(prefix + name for name in names), "", "", f"As in {first}."
+        for name in own:
+            yield from self._field(section, prefix + name, fields[name], name in required)
+
+    def _field(self, section: str, path: str, field: Schema, is_required: bool) -> Iterator[Row]:
+        here = _reference(section, path)
         separator, inner = _inner(field)
+        is_large = _field_count(inner) >= REPEATED_FIELDS_MIN
+        description = self._description(path, field)
+        cells = code(path), _type(field), _default(field, is_required)
+        if (is_large or _is_long(description)) and repr(field) in self._fields:
+            yield *cells, f"Like {self._fields[repr(field)]}."
+            return
+        self._fields.setdefault(repr(field), here)
+        if len(messages := _messages(field)) == 1 and _is_long(messages[0]):
+            self._messages.setdefault(messages[0], here)
         shape = repr((inner.get("properties"), inner.get("required")))
-        if shape in described:
-            yield *cells, f"{_description(path, field)} Its fields are those of {described[shape]}."
-            continue
-        if _field_count(inner) >= REPEATED_FIELDS_MIN:
-            described[shape] = f"{code(path)} in {section}"
-        yield *cells, _description(path, field)
-        yield from _rows(section, inner, described, path + separator)
+        if is_large and shape in self._objects:
+            yield *cells, f"{description} Fields as in {self._objects[shape]}."
+            return
+        self._objects.setdefault(shape, here)
+        yield *cells, description
+        yield from self._rows(section, inner, path + separator)
+
+    def _description(self, path: str, field: Schema) -> str:
+        if "description" not in field:
+            raise SourceError(f"the field {path} has no doc comment in crds/src")
+        quoted = [sentence(message) for message in _messages(field) if message not in self._messages]
+        known = [f"Validated like {self._messages[message]}." for message in _messages(field) if message in self._messages]
+        return " ".join([field["description"], *(["Validation:", *quoted] if quoted else []), *known])
+
+
+def _reference(section: str, path: str) -> str:
+    """A link with the full name of a field, such as `Pipe.spec.to`."""
+    return link(code(".".join(filter(None, [*section.split(), path]))), section)
+
+
+def _is_long(text: str) -> bool:
+    return len(text.split()) >= REPEATED_WORDS_MIN
 
 
 def _inner(field: Schema) -> tuple[str, Schema]:
@@ -78,10 +121,13 @@ def _default(field: Schema, is_required: bool) -> str:
     return "required" if is_required else ""
 
 
-def _description(path: str, field: Schema) -> str:
-    if "description" not in field:
-        raise SourceError(f"the field {path} has no doc comment in crds/src")
+def _type(field: Schema) -> str:
+    values = field.get("items", field).get("enum", ())
+    if values and all(code(value) in field["description"] for value in values):
+        return "list of enum" if "items" in field else "enum"
+    return type_name(field)
+
+
+def _messages(field: Schema) -> list[str]:
     parts = [field, field.get("items", {}), field.get("additionalProperties") or {}]
-    rules = [rule["message"] for part in parts for rule in part.get("x-kubernetes-validations", ())]
-    validation = " ".join(sentence(message) for message in dict.fromkeys(rules))
-    return str(field["description"]) + (f" Validation: {validation}" if validation else "")
+    return list(dict.fromkeys(rule["message"] for part in parts for rule in part.get("x-kubernetes-validations", ())))

@@ -34,10 +34,16 @@ def codes(values: Iterable[object]) -> str:
     return ", ".join(map(code, values))
 
 
+def link(text: str, heading: str) -> str:
+    """A link to a heading of the same page."""
+    return f"[{text}](#{heading.lower().replace(' ', '-')})"
+
+
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    """Empty without rows."""
-    lines = [_row(row) for row in rows]
-    return "\n".join([_row(header), "|" + "---|" * len(header), *lines]) if lines else ""
+    """Leaves out the columns that no row fills. Empty without rows."""
+    columns = [column for column in zip(header, *rows, strict=True) if any(column[1:])]
+    lines = [_row(row) for row in zip(*columns, strict=True)]
+    return "\n".join([lines[0], "|" + "---|" * len(columns), *lines[1:]]) if lines else ""
 
 
 def _row(cells: Sequence[str]) -> str:

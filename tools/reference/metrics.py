@@ -50,6 +50,7 @@ CONSTRUCTOR = re.compile(
     re.IGNORECASE,
 )
 LABELS = re.compile(r'&\[((?:\s*"\w+",?)+)\s*\]|,\s+(labels)[,)]')
+HEADER = ("Metric", "Type", "Labels", "Process", "Description")
 INTRODUCTION = """\
 Every process serves its metrics at `/metrics` of its admin port. [Monitoring](../operate/monitoring.md) describes dashboards
 and alerts. A metric with labels appears with its first series. In the operator, the metrics of consumers and queues have the
@@ -70,8 +71,11 @@ def page(root: Path) -> str:
     metrics = find(root)
     blocks = [INTRODUCTION]
     for area in sorted({_area(metric) for metric in metrics}):
-        rows = [(*_cells(metric), metric.help) for metric in metrics if _area(metric) == area]
-        blocks += [f"## `{area}_*`", table(("Metric", "Type", "Labels", "Process", "Description"), rows)]
+        members = [metric for metric in metrics if _area(metric) == area]
+        processes = {_processes(metric) for metric in members}
+        common = processes.pop() if len(processes) == 1 else ""
+        rows = [(code(it.name), it.type, codes(it.labels), "" if common else _processes(it), it.help) for it in members]
+        blocks += [f"## `{area}_*`", f"Process: {common}." if common else "", table(HEADER, rows)]
     return document("Metric reference", "the Rust sources", blocks)
 
 
@@ -134,8 +138,8 @@ def _area(metric: Metric) -> str:
     return "_".join(metric.name.split("_")[:2])
 
 
-def _cells(metric: Metric) -> tuple[str, str, str, str]:
+def _processes(metric: Metric) -> str:
     for prefix, processes in PROCESSES.items():
         if metric.source.startswith(prefix):
-            return code(metric.name), metric.type, codes(metric.labels), processes
+            return processes
     raise SourceError(f"add {metric.source} to PROCESSES in {__name__}")

@@ -143,10 +143,8 @@ fn a_replica_that_led_without_a_put_campaigns_again() {
     let mut appended = vec![cluster.append("a")];
     cluster.wait_for_all(&appended);
     cluster.hand_over(0, 1);
-    until("the second replica has taken over", || leads(&cluster, 1));
     cluster.kill(2);
     cluster.hand_over(1, 0);
-    until("the first replica leads again", || leads(&cluster, 0));
     appended.push(cluster.append("b"));
     cluster.wait_for(1, &appended);
 

@@ -239,7 +239,8 @@ impl Cluster {
         }
     }
 
-    /// Like the operator, repeats a transfer of the leadership that has taken too long.
+    /// Like the operator, repeats a transfer of the leadership until the target is reported to lead. A transfer that has succeeded
+    /// has only ended the leadership, and any replica can win the election.
     pub(crate) fn hand_over(&self, mut from: usize, to: usize) {
         let target = self.disks[to];
         let begun = Instant::now();
@@ -247,20 +248,22 @@ impl Cluster {
             let handed = self.run(from, move |shard| async move {
                 shard.transfer_leadership_to(target).await
             });
-            let leads =
-                |shard: Arc<ShardHandle>| async move { shard.group().leadership().is_here() };
-            if handed.is_ok() || self.run(to, leads) {
+            // The target may still believe in an earlier leadership of its own, so it is not asked.
+            let leader = loop {
+                assert!(begun.elapsed() < TIME_LIMIT, "{handed:?}");
+                std::thread::sleep(Duration::from_millis(10));
+                let roles =
+                    |shard: Arc<ShardHandle>| async move { shard.group().leadership().roles() };
+                if let Some(leader) = self.run(from, roles).leader {
+                    break usize::try_from(leader.ordinal()).expect("small");
+                }
+            };
+            if leader == to {
                 return;
             }
-            assert!(begun.elapsed() < TIME_LIMIT, "{handed:?}");
-            // A third replica may have won an election meanwhile.
-            let leader = self.run(from, |shard| async move {
-                shard.group().leadership().other_leader()
-            });
-            from = (0..REPLICAS)
-                .find(|slot| self.processes[*slot].is_some() && leader == Some(pod(*slot)))
-                .unwrap_or(from);
-            std::thread::sleep(Duration::from_millis(10));
+            if self.processes[leader].is_some() {
+                from = leader;
+            }
         }
     }
 

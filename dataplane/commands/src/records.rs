@@ -1,11 +1,10 @@
 //! `anabranch records`: finds records by key and content.
 
-use std::io::Write as _;
+use std::io::{self, BufWriter, Write as _};
 use std::ops::Range;
 
 use anabranch_client::command::{
-    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
-    print_message,
+    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_message,
 };
 use anabranch_client::{Kinesis, Operation, POSITION_FORMATS, Position, rfc3339};
 use anabranch_status::SearchInput;
@@ -183,9 +182,7 @@ impl Search<'_> {
         let mut found = 0;
         loop {
             let page = self.next_page(args.limit - found).await?;
-            for record in &page.records {
-                print(record, args.output.output)?;
-            }
+            print(&page.records, args.output.output)?;
             found += page.records.len();
             if page.is_at_end || found >= args.limit || self.searched >= args.search {
                 let searched = group_digits(self.searched);
@@ -254,12 +251,11 @@ impl Search<'_> {
         let mut matches = 0;
         loop {
             let page = self.next_page(PAGE_RECORDS).await?;
-            for record in &page.records {
-                if printed.contains(&matches) {
-                    print(record, self.args.output.output)?;
-                }
-                matches += 1;
-            }
+            let wanted = (matches..)
+                .zip(&page.records)
+                .filter_map(|(index, record)| printed.contains(&index).then_some(record));
+            print(wanted, self.args.output.output)?;
+            matches += page.records.len();
             if page.is_at_end {
                 return Ok(matches);
             }
@@ -309,27 +305,42 @@ fn start(from: &Position) -> Value {
     }
 }
 
-fn print(record: &FoundRecord, output: Output) -> Result<(), Failure> {
-    if output == Output::Json {
-        let line = serde_json::to_string(record).map_err(anyhow::Error::new)?;
-        return Ok(print_line(&line)?);
+fn print<'a>(
+    records: impl IntoIterator<Item = &'a FoundRecord>,
+    output: Output,
+) -> Result<(), Failure> {
+    let destination = Destination::stdout();
+    let mut stdout = BufWriter::new(io::stdout().lock());
+    for record in records {
+        if output == Output::Json {
+            let json = serde_json::to_string(record).map_err(anyhow::Error::new)?;
+            writeln!(stdout, "{}", destination.text(&json))?;
+            continue;
+        }
+        let time = i64::try_from(record.arrived_at).unwrap_or(i64::MAX);
+        let data = base64_simd::STANDARD
+            .decode_to_vec(&record.data)
+            .map_err(anyhow::Error::new)?;
+        write!(
+            stdout,
+            "{}  {}  {}  {}\t",
+            rfc3339(Timestamp(time)),
+            record.shard_id,
+            record.sequence_number,
+            destination.field(record.partition_key.as_deref().unwrap_or("-"))
+        )?;
+        stdout.write_all(&destination.data(&data))?;
+        stdout.write_all(b"\n")?;
+        if record.is_damaged || record.is_truncated {
+            // The warning follows its record.
+            stdout.flush()?;
+            warn_of_changes(record);
+        }
     }
-    let time = i64::try_from(record.arrived_at).unwrap_or(i64::MAX);
-    let data = base64_simd::STANDARD
-        .decode_to_vec(&record.data)
-        .map_err(anyhow::Error::new)?;
-    let stdout = Destination::stdout();
-    let mut line = format!(
-        "{}  {}  {}  {}\t",
-        rfc3339(Timestamp(time)),
-        record.shard_id,
-        record.sequence_number,
-        stdout.field(record.partition_key.as_deref().unwrap_or("-"))
-    )
-    .into_bytes();
-    line.extend_from_slice(&stdout.data(&data));
-    line.push(b'\n');
-    std::io::stdout().lock().write_all(&line)?;
+    Ok(stdout.flush()?)
+}
+
+fn warn_of_changes(record: &FoundRecord) {
     if record.is_damaged {
         warn_of_damage(&record.sequence_number);
     }
@@ -340,5 +351,4 @@ fn print(record: &FoundRecord, output: Output) -> Result<(), Failure> {
             group_digits(record.size)
         ));
     }
-    Ok(())
 }

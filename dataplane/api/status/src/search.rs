@@ -44,6 +44,7 @@ const NO_FORMAT: &str = "the record is not JSON: for Avro, Protobuf or the heade
 /// Bytes of records in memory, over all shards.
 const BUFFER_BYTES: usize = 16 << 20;
 const BATCH_RECORDS: usize = 2_000;
+const BATCH_RECORDS_MIN: usize = 50;
 const BATCH_BYTES_MIN: usize = 16 << 10;
 const RECORDS_DEFAULT: usize = 50;
 const RECORDS_MAX: usize = 1_000;
@@ -186,10 +187,7 @@ pub async fn search(
         .await?;
     }
     let takes_all = query.matches_everything() && input.partition_key.is_none();
-    let limits = ReadLimits::new(
-        if takes_all { limit } else { BATCH_RECORDS },
-        (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN),
-    );
+    let batch_bytes = (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN);
     let mut page = Page {
         partition_key: input.partition_key.filter(|key| !key.is_empty()),
         query,
@@ -203,6 +201,12 @@ pub async fn search(
         output: SearchOutput::default(),
     };
     loop {
+        let batch_records = if takes_all {
+            share_of_page(limit, &searched)
+        } else {
+            BATCH_RECORDS
+        };
+        let limits = ReadLimits::new(batch_records, batch_bytes);
         fill(
             sources.shards,
             stream,
@@ -233,6 +237,14 @@ pub async fn search(
         .map(|source| (source.shard.id, source.place()));
     output.cursor = cursor::encode(places);
     Ok(output)
+}
+
+/// How many records to read from a shard if all records match. The next call reads again what this one does not return, so a shard
+/// gives only twice its even share of the page.
+fn share_of_page(limit: usize, sources: &[Source<'_>]) -> usize {
+    let unfinished = sources.iter().filter(|source| !source.is_finished());
+    let share = (2 * limit).div_ceil(unfinished.count().max(1));
+    share.max(BATCH_RECORDS_MIN).min(limit)
 }
 
 /// The shards to search, each at its start.

@@ -113,6 +113,20 @@ def test_a_valid_row_waits_for_its_table(kinesis, make_stream, start_pipe, postg
     assert len(reasons(kinesis, failed, at_least=1)) == 1
 
 
+def test_a_repair_of_the_table_during_the_search_rejects_no_valid_row(kinesis, make_stream, start_pipe, postgres, name):
+    postgres.query(f"""
+        CREATE FUNCTION {name}() RETURNS int LANGUAGE sql AS $$SELECT 40000 FROM pg_sleep(0.5)$$;
+        CREATE TABLE {name} (id int, n smallint DEFAULT {name}())""")
+    stream, failed = make_stream(), make_stream()
+    put(kinesis, stream, {"id": 1}, {"id": 2}, {"id": 3})
+    start_pipe(manifests({stream: {**to(postgres, name), **dead_letters_to(failed)}}))
+    searches = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query LIKE '%anabranch_search%'"
+    eventually(lambda: postgres.query(searches), what="the search for bad rows")
+    postgres.query(f"ALTER TABLE {name} ALTER n TYPE bigint")
+    eventually(lambda: (3,) in postgres.query(f"SELECT id FROM {name}"), what="the last row")
+    assert postgres.query(f"SELECT id FROM {name} ORDER BY id") == [(1,), (2,), (3,)]
+
+
 def test_a_row_without_its_partition_key_is_rejected_if_the_role_may_not_see_it(kinesis, make_stream, start_pipe, postgres, name):
     postgres.query(f"CREATE ROLE {name} LOGIN; CREATE SCHEMA AUTHORIZATION {name}; ALTER ROLE {name} SET search_path = {name}")
     table = f"{name}.events"

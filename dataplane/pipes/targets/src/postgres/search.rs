@@ -113,7 +113,8 @@ impl<'a> Search<'a> {
             (&self.run_ends, Type::INT4_ARRAY),
         ];
         client.execute_typed(SET_INPUT, &input).await?;
-        client.batch_execute(&self.block()).await?;
+        let statements = format!("{}; {}", self.lock(), self.block());
+        client.batch_execute(&statements).await?;
         let found = client.query_typed_one(GET_FAILURES, &[]).await?;
         let failures: Vec<Failure> =
             serde_json::from_str(found.try_get(0)?).expect("the block has written this list");
@@ -126,6 +127,13 @@ impl<'a> Search<'a> {
             reason: failure.reason(),
         });
         Ok(Outcome::Rejected(rejected.collect()))
+    }
+
+    /// Keeps the definition of the table until the transaction ends. A failed subtransaction releases its locks, so the table could be
+    /// repaired before [`Self::fault_of_table`] looks, and its rows would get the blame. `LOCK` needs more permissions than a write.
+    fn lock(&self) -> String {
+        let write = self.table.sql(&self.rows[..1], "'[]'");
+        format!("PREPARE anabranch_lock AS {write}; DEALLOCATE anabranch_lock")
     }
 
     fn block(&self) -> String {

@@ -2,6 +2,9 @@
 //!
 //! A holder gets more only while it has little compared with what is free. So the more holders are greedy, the less each one has,
 //! and some memory stays free for the others. The pool can be overdrawn by one reservation.
+//!
+//! While someone in a group waits and has nothing, the members that have something get no more. Otherwise a member with a thousand
+//! waiters would win each race for what becomes free.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -65,7 +68,7 @@ fn hash(name: &impl Hash) -> u64 {
 /// Why memory was not reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
-    /// The member has its part already.
+    /// The member has its part already, or it is another one's turn.
     Own,
     /// The pool, or the part of the group, is used up.
     Shared,
@@ -81,6 +84,14 @@ struct Accounts {
     used: usize,
     /// Without the holders that have nothing.
     held: HashMap<Holder, usize>,
+    /// How many waiters of each group have nothing. Without the groups that have no such waiter.
+    first_in_line: HashMap<u64, usize>,
+}
+
+/// Counts a waiter that has nothing, until it is dropped.
+struct FirstInLine<'a> {
+    pool: &'a MemoryPool,
+    group: u64,
 }
 
 /// Memory that counts as used until this is dropped.
@@ -105,9 +116,14 @@ impl Accounts {
         let fits = left.is_some_and(|left| (of_group + bytes) / GROUP_FACTOR <= left);
         // Otherwise a large record would wait for ever, while greedy groups take each byte that becomes free.
         let may_overdraw = of_group < self.free();
+        let own_max = if self.first_in_line.contains_key(&holder.group) {
+            0
+        } else {
+            self.free() / MEMBER_DIVISOR
+        };
         if own == 0 && bytes <= GRANTED_BYTES {
             Ok(())
-        } else if holder.member.is_some() && own > self.free() / MEMBER_DIVISOR {
+        } else if holder.member.is_some() && own > own_max {
             Err(Shortage::Own)
         } else if fits || may_overdraw {
             Ok(())
@@ -126,11 +142,15 @@ impl Accounts {
     fn remove(&mut self, holder: Holder, bytes: usize) {
         self.used -= bytes;
         for account in holder.accounts() {
-            match self.held.get_mut(&account) {
-                Some(held) if *held > bytes => *held -= bytes,
-                _ => drop(self.held.remove(&account)),
-            }
+            subtract(&mut self.held, account, bytes);
         }
+    }
+}
+
+fn subtract<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K, amount: usize) {
+    match counts.get_mut(&key) {
+        Some(count) if *count > amount => *count -= amount,
+        _ => drop(counts.remove(&key)),
     }
 }
 
@@ -140,6 +160,7 @@ impl MemoryPool {
             bytes_max,
             used: 0,
             held: HashMap::new(),
+            first_in_line: HashMap::new(),
         })))
     }
 
@@ -171,8 +192,22 @@ impl MemoryPool {
                 Ok(reservation) => return reservation,
                 Err(shortage) => on_shortage(shortage),
             }
+            let _place = self.go_first(holder);
             sleep(backoff.next_delay()).await;
         }
+    }
+
+    /// `None` for a member that has memory. A holder that is no member stands for one call, which has none.
+    fn go_first(&self, holder: Holder) -> Option<FirstInLine<'_>> {
+        let mut accounts = self.0.lock();
+        if holder.member.is_some() && accounts.held.contains_key(&holder) {
+            return None;
+        }
+        *accounts.first_in_line.entry(holder.group).or_default() += 1;
+        Some(FirstInLine {
+            pool: self,
+            group: holder.group,
+        })
     }
 
     /// Reserves up to `wanted` bytes at once, for work that can do with less. It gets `least` even from a full pool.
@@ -217,6 +252,12 @@ impl Drop for Reservation {
     }
 }
 
+impl Drop for FirstInLine<'_> {
+    fn drop(&mut self) {
+        subtract(&mut self.pool.0.lock().first_in_line, self.group, 1);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -249,6 +290,25 @@ mod tests {
             drop((taken, newcomer));
             let accounts = pool.0.lock();
             assert_eq!((accounts.used, accounts.held.len()), (0, 0));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn freed_memory_goes_to_a_waiter_with_nothing_before_members_that_have_some() {
+        let images = Holder::group(&"images");
+        let greedy: Vec<_> = (0..20).map(|it| images.member(&it)).collect();
+        for newcomer in [images, images.member(&"new")] {
+            let pool = MemoryPool::new(64 * MIB);
+            let taken = take_all(&pool, &greedy);
+            let mut waiting = Box::pin(pool.reserve(newcomer, 2 * MIB, |_| ()));
+            let wait = Duration::from_secs(1);
+            assert!(tokio::time::timeout(wait, &mut waiting).await.is_err());
+
+            drop(taken);
+            let taken = take_all(&pool, &greedy);
+            assert_eq!(taken.len(), greedy.len(), "one for each");
+            assert!(tokio::time::timeout(wait, waiting).await.is_ok());
+            assert!(!take_all(&pool, &greedy).is_empty(), "nobody waits now");
         }
     }
 

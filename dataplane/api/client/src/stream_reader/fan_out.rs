@@ -8,6 +8,7 @@ use anabranch_wire::shapes::{ChildShard, SubscribeToShardInput};
 use tokio::time::Instant;
 
 use super::retry::retrying;
+use super::start::resumable;
 use super::{Event, ReadTiming, ReaderContext, ShardEvent};
 use crate::connection::Sharing;
 use crate::subscription::Arrival;
@@ -140,11 +141,13 @@ impl ShardSubscriber {
                 ..
             }) = &mut self.open
             else {
+                let resumed = resumable(&self.position, &self.kinesis);
                 self.open = Some(OpenSubscription {
                     requested_at: Instant::now(),
                     subscription: self.subscribe().await?,
                     has_events: false,
                 });
+                self.position = resumed;
                 continue;
             };
             match subscription.step().await {

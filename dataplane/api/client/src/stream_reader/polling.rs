@@ -8,11 +8,12 @@ use anabranch_wire::shapes::{
 use anabranch_wire::{Action, ErrorKind};
 
 use super::retry::retrying;
+use super::start::resumable;
 use super::{Event, ReadStep, ReadTiming, ReaderContext};
 use crate::{CallError, Kinesis, Position, StreamAddress, list_shards};
 
-/// The pause after the service throttled a read.
-const THROTTLED_BACKOFF: Duration = Duration::from_secs(1);
+/// The pause after the service has throttled a read, or has rejected its iterator.
+const BACKOFF: Duration = Duration::from_secs(1);
 /// The pause of a reader that is about to stop at the newest record. It leaves other consumers most of a shard's five calls a second.
 pub const CATCH_UP_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -20,9 +21,10 @@ pub const CATCH_UP_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) async fn read(
     context: &ReaderContext,
     shard: &str,
-    mut position: Position,
+    start: Position,
 ) -> Result<(), CallError> {
-    let mut iterator = new_iterator(context, shard, &position).await?;
+    let mut position = resumable(&start, &context.kinesis);
+    let mut iterator = new_iterator(context, shard, &start).await?;
     let mut progress = context.progress.clone();
     loop {
         let requested = context.kinesis.server_now();
@@ -36,11 +38,12 @@ pub(super) async fn read(
             Ok(output) => output,
             // The process was suspended, or its caller blocked, for more than five minutes.
             Err(error) if error.is(ErrorKind::ExpiredIteratorException) => {
+                tokio::time::sleep(BACKOFF).await;
                 iterator = new_iterator(context, shard, &position).await?;
                 continue;
             }
             Err(error) if error.is_throttling() => {
-                tokio::time::sleep(THROTTLED_BACKOFF).await;
+                tokio::time::sleep(BACKOFF).await;
                 continue;
             }
             Err(error) => return Err(error),

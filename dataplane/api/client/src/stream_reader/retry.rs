@@ -6,8 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::CallError;
 
-/// How long a reader waits for the server. This is shorter than the five minutes for which a shard iterator is valid, because a
-/// reader that started at `LATEST` may have no other position than its iterator.
+/// How long a reader waits for the server.
 pub(super) const OUTAGE_MAX: Duration = Duration::from_mins(4);
 const BACKOFF: Duration = Duration::from_millis(500);
 

@@ -15,7 +15,10 @@ from harness.server import binary
 CARELESS, TEST, CAREFUL = re.findall(r"```python\n(.*?)```", (ROOT / "docs/develop/faults.md").read_text(), re.DOTALL)
 
 LATER_TESTS = """
+import subprocess
+
 import pytest
+from anabranch import PROGRAM, Server
 
 MANIFESTS = '''
 apiVersion: anabranch.dev/v1alpha1
@@ -26,23 +29,36 @@ spec: {shards: 1}
 apiVersion: anabranch.dev/v1alpha1
 kind: Pipe
 metadata: {name: copy}
-spec: {stream: orders, to: {stream: {name: copies}}}
+spec: {stream: sales, to: {stream: {name: copies}}}
 '''
 
 def test_the_rules_of_the_last_test_are_gone(anabranch):
     assert anabranch.faults() == []
 
+def test_a_rule_is_added_behind_the_back_of_the_fixture(request):
+    server = request.getfixturevalue("anabranch")
+    subprocess.run([PROGRAM, "faults", "add", "sales", "error"], env=server.environment, check=True)
+
+def test_that_rule_is_gone_too(anabranch):
+    assert anabranch.faults() == []
+
+def test_manifests_are_applied_in_a_data_directory_of_the_test(tmp_path):
+    with Server("--data-dir", str(tmp_path)) as server:
+        server.run("streams", "create", "sales")
+        server.apply(MANIFESTS)
+        assert "copy" in server.run("pipe", "list")
+
 def test_manifests_are_applied_and_their_pipe_meets_no_faults(anabranch, tmp_path):
-    anabranch.add_fault("orders", "error")
-    anabranch.add_fault("orders", "delay", operations=["ListShards"], share=0.5, seed=7, delay=0.25)
+    anabranch.add_fault("sales", "error")
+    anabranch.add_fault("sales", "delay", operations=["ListShards"], share=0.5, seed=7, delay=0.25)
     anabranch.apply(MANIFESTS)
     (tmp_path / "all.yaml").write_text(MANIFESTS)
     anabranch.apply(tmp_path)
     anabranch.run("pipe", "wait", "copy", "--wait=1m")
     assert len(anabranch.run("records", "copies").splitlines()) == 10
     assert [(it["Injected"], it["DelayMillis"]) for it in anabranch.faults()] == [(0, None), (0, 250)]
-    with pytest.raises(RuntimeError, match="ordres does not exist"):
-        anabranch.add_fault("ordres", "error")
+    with pytest.raises(RuntimeError, match="slaes does not exist"):
+        anabranch.add_fault("slaes", "error")
 """
 
 
@@ -62,4 +78,4 @@ def test_the_example_fails_for_the_careless_producer_only(tmp_path: Path) -> Non
 
     (tmp_path / "test_then.py").write_text(LATER_TESTS)
     passed = run_tests(tmp_path, CAREFUL)
-    assert passed.returncode == 0 and "3 passed" in passed.stdout, passed.stdout
+    assert passed.returncode == 0 and "6 passed" in passed.stdout, passed.stdout

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import signal
 import time
 from collections.abc import Iterator
 
 import pytest
+from botocore.exceptions import ClientError
 
+from api.python.test_command_line import start
 from api.python.test_queue_commands import output, run
 from harness import kinesis as k
 from harness.server import Server
@@ -71,6 +75,45 @@ def test_the_retry_of_an_sdk_after_a_stored_put_makes_a_duplicate(faulty, client
     retrying = k.client(faulty, retries={"mode": "standard", "total_max_attempts": 2})
     retrying.put_record(StreamName=name, PartitionKey="a", Data=b"x")
     assert stored(client, name) == [b"x", b"x"]
+
+
+def test_a_put_that_stores_nothing_leaves_the_error_after_the_store_to_the_next(faulty, client):
+    name = create(client)
+    output(faulty, "faults", "add", name, "error-after-store", "--count=1")
+    with k.refused("InvalidArgumentException"):
+        client.put_record(StreamName=name, PartitionKey="a", Data=b"x", ExplicitHashKey="9" * 39)
+    with k.refused("InternalFailure"):
+        client.put_record(StreamName=name, PartitionKey="a", Data=b"y")
+    assert stored(client, name) == [b"y"]
+
+
+def test_rules_with_the_same_share_meet_different_calls(faulty, client):
+    name = create(client)
+    output(faulty, "faults", "add", name, "delay", "--delay=1ms", "--share=0.5")
+    output(faulty, "faults", "add", name, "error", "--share=0.5")
+    for _ in range(40):
+        with contextlib.suppress(ClientError):
+            put_batch(client, name, "a")
+    delays, errors = (it["Injected"] for it in json.loads(output(faulty, "faults", "clear", name, "-o", "json")))
+    assert delays != errors
+
+
+def test_tail_skips_no_record_when_its_first_iterator_expires(faulty, client):
+    name = create(client)
+    output(faulty, "faults", "add", name, "throttle", "--operation=ListShards", "--count=1")
+    output(faulty, "faults", "add", name, "throttle", "--operation=GetRecords")
+    with start(faulty.endpoint, "tail", name, "--count=1") as tail:
+        try:
+            k.eventually(lambda: json.loads(output(faulty, "faults", "list", "-o", "json"))[-1]["Injected"], what="a read")
+            client.put_record(StreamName=name, PartitionKey="a", Data=b"first")
+            # No read may succeed between the rules.
+            tail.send_signal(signal.SIGSTOP)
+            output(faulty, "faults", "clear", name)
+            output(faulty, "faults", "add", name, "expire-iterator", "--count=1")
+            tail.send_signal(signal.SIGCONT)
+            assert tail.communicate(timeout=30)[0] == b"first\n"
+        finally:
+            tail.kill()
 
 
 def test_a_seed_decides_which_records_are_throttled(faulty, client):

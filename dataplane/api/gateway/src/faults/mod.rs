@@ -3,6 +3,7 @@
 mod rule;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anabranch_domain::StreamUid;
@@ -14,12 +15,23 @@ use http::header::AUTHORIZATION;
 use parking_lot::Mutex;
 
 use self::rule::Rule;
+pub(crate) use self::rule::RuleId;
 
 const RULES_MAX: usize = 1000;
+
+/// What the rules have decided for one call.
+#[derive(Default)]
+pub(crate) struct Decision {
+    pub delay: Duration,
+    pub fault: Option<Fault>,
+    /// The rule that has counted `fault`, as long as that has had no effect.
+    pub counted_by: Option<RuleId>,
+}
 
 /// The rules of a server, the oldest first.
 pub struct Faults {
     rules: Mutex<Vec<Rule>>,
+    next_id: AtomicU64,
     /// How the signatures of the server's own pipes begin. Their calls would use up the counts that a test expects to meet.
     own_credential: String,
 }
@@ -29,6 +41,7 @@ impl Faults {
     pub fn new(own_key_id: &str) -> Arc<Self> {
         Arc::new(Self {
             rules: Mutex::default(),
+            next_id: AtomicU64::default(),
             own_credential: format!("Credential={own_key_id}/"),
         })
     }
@@ -45,7 +58,8 @@ impl Faults {
         stream: &Stream,
         rule: FaultRule,
     ) -> Result<FaultStatus, String> {
-        let rule = Rule::new(stream.uid, rule)?;
+        let id = RuleId(self.next_id.fetch_add(1, Ordering::Relaxed));
+        let rule = Rule::new(id, stream.uid, rule)?;
         if self.list(snapshot).len() >= RULES_MAX {
             let message = format!("The server has {RULES_MAX} rules already: clear some.");
             return Err(message);
@@ -77,26 +91,36 @@ impl Faults {
         stream: StreamUid,
         action: Action,
         iterator: Option<&str>,
-    ) -> (Duration, Option<Fault>) {
+    ) -> Decision {
         let mut rules = self.rules.lock();
         let is_expired = iterator.is_some_and(|text| rules.iter().any(|it| it.has_expired(text)));
-        let mut fault = is_expired.then_some(Fault::ExpireIterator);
-        let mut delay = Duration::ZERO;
+        let mut decision = Decision {
+            fault: is_expired.then_some(Fault::ExpireIterator),
+            ..Decision::default()
+        };
         for rule in rules.iter_mut().filter(|it| it.covers(stream, action)) {
             let is_for_parts = matches!(
                 rule.fault(),
                 Fault::ThrottleRecords | Fault::EndSubscription
             );
             if let Some(millis) = rule.status.rule.delay_millis {
-                delay += Duration::from_millis(millis) * u32::from(rule.strikes());
-            } else if !is_for_parts && fault.is_none() && rule.strikes() {
-                fault = Some(rule.fault());
-                if let (Fault::ExpireIterator, Some(iterator)) = (rule.fault(), iterator) {
-                    rule.expire(iterator);
+                decision.delay += Duration::from_millis(millis) * u32::from(rule.strikes());
+            } else if !is_for_parts && decision.fault.is_none() && rule.strikes() {
+                decision.fault = Some(rule.fault());
+                match (rule.fault(), iterator) {
+                    (Fault::ExpireIterator, Some(iterator)) => rule.expire(iterator),
+                    _ => decision.counted_by = Some(rule.id),
                 }
             }
         }
-        (delay, fault)
+        decision
+    }
+
+    /// Keeps a fault for a later call, because this one has ended without it.
+    pub(crate) fn uncount(&self, id: RuleId) {
+        if let Some(rule) = self.rules.lock().iter_mut().find(|it| it.id == id) {
+            rule.status.injected -= 1;
+        }
     }
 
     /// Gives the rules with `fault` a chance at one record or event.

@@ -25,7 +25,12 @@ const OPERATIONS: [Action; 8] = [
 ];
 const DEFAULT_OPERATIONS: usize = 5;
 
+/// No two rules of a server have the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RuleId(pub(super) u64);
+
 pub(super) struct Rule {
+    pub id: RuleId,
     /// A new stream with the same name has no rules.
     pub stream: StreamUid,
     pub status: FaultStatus,
@@ -36,7 +41,7 @@ pub(super) struct Rule {
 
 impl Rule {
     /// The error says what is wrong with `rule`.
-    pub(super) fn new(stream: StreamUid, mut rule: FaultRule) -> Result<Self, String> {
+    pub(super) fn new(id: RuleId, stream: StreamUid, mut rule: FaultRule) -> Result<Self, String> {
         let possible: &[Action] = match rule.fault {
             Fault::Throttle | Fault::Error | Fault::Delay => &OPERATIONS,
             Fault::ThrottleRecords => &[Action::PutRecords],
@@ -71,6 +76,7 @@ impl Rule {
         }
         rule.operations = operations;
         Ok(Self {
+            id,
             stream,
             status: FaultStatus { rule, injected: 0 },
             chances: 0,
@@ -87,11 +93,13 @@ impl Rule {
         self.stream == stream && operations.iter().any(|it| it == action.name())
     }
 
-    /// Gives the rule a chance, and returns whether it takes it. That depends only on the seed and the number of the chance.
+    /// Gives the rule a chance, and returns whether it takes it. That depends only on the seed, the number of the chance and the
+    /// fault, so that a delay and an error with the same share meet different calls.
     pub(super) fn strikes(&mut self) -> bool {
         self.chances += 1;
         let rule = &self.status.rule;
-        let hash = XxHash3_128::oneshot_with_seed(rule.seed, &self.chances.to_be_bytes());
+        let chance = u128::from(self.chances) << 8 | rule.fault as u128;
+        let hash = XxHash3_128::oneshot_with_seed(rule.seed, &chance.to_be_bytes());
         let [a, b, c, d, ..] = hash.to_be_bytes();
         let draw = f64::from(u32::from_be_bytes([a, b, c, d])) / f64::from(u32::MAX);
         let strikes = !self.status.is_used_up() && rule.share.is_none_or(|share| draw <= share);

@@ -141,7 +141,7 @@ async fn execute_with_faults(
     codec: Codec,
     request: Request,
     mut client: Client<'_>,
-    injection: Injection,
+    mut injection: Injection,
 ) -> Result<OperationOutput, ApiError> {
     injection.before().await?;
     if injection.fails_after_store() {

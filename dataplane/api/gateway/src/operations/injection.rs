@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anabranch_domain::StreamUid;
 use anabranch_domain::catalog::{RecordDistribution, Stream};
@@ -10,20 +9,19 @@ use anabranch_status::fault_rules::Fault;
 use anabranch_wire::{Action, ApiError, ErrorKind, Request};
 use futures_util::{StreamExt as _, stream};
 
-use crate::faults::Faults;
+use crate::faults::{Decision, Faults};
 use crate::operations::OperationOutput;
 use crate::request::shard_listing::stream_of_page_token;
 use crate::request::{call_rates, shard_iterators};
 use crate::routing::{KeyedRecord, Outcome};
 use crate::services::Services;
 
-/// What the rules have decided for one call.
+/// The faults of one call.
 pub(crate) struct Injection {
     faults: Arc<Faults>,
     stream: StreamUid,
     action: Action,
-    delay: Duration,
-    fault: Option<Fault>,
+    decision: Decision,
 }
 
 impl Injection {
@@ -32,22 +30,21 @@ impl Injection {
         let faults = services.faults.as_ref()?;
         let stream = stream_of(services, request)?;
         let action = request.action();
-        let (delay, fault) = faults.decide(stream, action, request.text("ShardIterator"));
+        let decision = faults.decide(stream, action, request.text("ShardIterator"));
         Some(Self {
             faults: Arc::clone(faults),
             stream,
             action,
-            delay,
-            fault,
+            decision,
         })
     }
 
     /// Waits for the delay, and returns the error that takes the place of the call.
-    pub(crate) async fn before(&self) -> Result<(), ApiError> {
-        if !self.delay.is_zero() {
-            tokio::time::sleep(self.delay).await;
+    pub(crate) async fn before(&mut self) -> Result<(), ApiError> {
+        if !self.decision.delay.is_zero() {
+            tokio::time::sleep(self.decision.delay).await;
         }
-        let kind = match (self.fault, self.action) {
+        let kind = match (self.decision.fault, self.action) {
             (Some(Fault::Error), _) => ErrorKind::InternalFailure,
             (Some(Fault::ExpireIterator), _) => ErrorKind::ExpiredIteratorException,
             (
@@ -60,11 +57,11 @@ impl Injection {
             (Some(Fault::Throttle), _) => ErrorKind::LimitExceededException,
             _ => return Ok(()),
         };
-        Err(injected(kind))
+        Err(self.inject(kind))
     }
 
     pub(crate) fn fails_after_store(&self) -> bool {
-        self.fault == Some(Fault::ErrorAfterStore)
+        self.decision.fault == Some(Fault::ErrorAfterStore)
     }
 
     /// Removes the records that are throttled, and returns their places and outcomes. As with any failure in a batch, the later
@@ -93,9 +90,9 @@ impl Injection {
     }
 
     /// What the client gets in place of `output`.
-    pub(crate) fn after(self, output: OperationOutput) -> Result<OperationOutput, ApiError> {
+    pub(crate) fn after(mut self, output: OperationOutput) -> Result<OperationOutput, ApiError> {
         if self.fails_after_store() {
-            return Err(injected(ErrorKind::InternalFailure));
+            return Err(self.inject(ErrorKind::InternalFailure));
         }
         let OperationOutput::EventStream(holder, frames) = output else {
             return Ok(output);
@@ -114,10 +111,26 @@ impl Injection {
     fn strikes(&self, fault: Fault) -> bool {
         self.faults.strikes(fault, self.stream, self.action)
     }
+
+    fn inject(&mut self, kind: ErrorKind) -> ApiError {
+        self.decision.counted_by = None;
+        // By these words, clients tell the throttling of a call from an exhausted quota.
+        let message = if self.decision.fault == Some(Fault::Throttle) {
+            "Rate exceeded: a rule for tests has injected this fault."
+        } else {
+            "A rule for tests has injected this fault."
+        };
+        ApiError::new(kind, message)
+    }
 }
 
-fn injected(kind: ErrorKind) -> ApiError {
-    ApiError::new(kind, "A rule for tests has injected this fault.")
+impl Drop for Injection {
+    /// The call was invalid, or its client has left.
+    fn drop(&mut self) {
+        if let Some(rule) = self.decision.counted_by {
+            self.faults.uncount(rule);
+        }
+    }
 }
 
 fn stream_of(services: &Services, request: &Request) -> Option<StreamUid> {

@@ -47,7 +47,6 @@ class Server:
         self.start_timeout = start_timeout
         #: URL of the Kinesis API. Set when the server has started.
         self.endpoint_url = ""
-        self._has_faults = False
         self._directory: Path | None = None
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -120,8 +119,8 @@ class Server:
             raise RuntimeError("the server is not running")
         # The settings of the developer's shell name another server.
         inherited = {name: value for name, value in os.environ.items() if not name.startswith(("ANABRANCH_", "AWS_"))}
-        own = {"ANABRANCH_ENDPOINT": self.endpoint_url, "ANABRANCH_DATA_DIR": str(self._directory / "data")}
-        self._has_faults |= arguments[:2] == ("faults", "add")
+        data = self._flag("--data-dir") or str(self._directory / "data")
+        own = {"ANABRANCH_ENDPOINT": self.endpoint_url, "ANABRANCH_DATA_DIR": data}
         done = subprocess.run(
             [PROGRAM, *arguments],
             input=input,
@@ -171,7 +170,6 @@ class Server:
     def clear_faults(self) -> None:
         """Remove all rules."""
         self.run("faults", "clear")
-        self._has_faults = False
 
     def __enter__(self) -> Server:
         return self.start()

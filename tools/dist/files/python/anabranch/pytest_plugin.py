@@ -20,9 +20,13 @@ def anabranch() -> Iterator[Server]:
 @pytest.fixture(autouse=True)
 def _anabranch_faults(request: pytest.FixtureRequest) -> Iterator[None]:
     """The rules that a test has added end with it. This starts no server."""
-    server = request.getfixturevalue("anabranch") if "anabranch" in request.fixturenames else None
+    # A server of the function's scope must outlive this fixture.
+    if "anabranch" in request.fixturenames:
+        request.getfixturevalue("anabranch")
     yield
-    if isinstance(server, Server) and server._has_faults:
+    # The test may have requested the server only as it ran.
+    server = request.getfixturevalue("anabranch") if "anabranch" in request.fixturenames else None
+    if isinstance(server, Server) and server._process is not None:
         server.clear_faults()
 
 

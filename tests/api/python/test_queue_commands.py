@@ -114,6 +114,13 @@ def test_queues_are_listed_and_completed(server, queue, stream):
     assert queue.name in subprocess.run(typed, env=shell, capture_output=True, text=True, timeout=60).stdout.split()
 
 
+def test_a_queue_counts_no_dead_letter_once_a_purge_has_returned(server, strict):
+    add_dead_letters(strict, 2)
+    output(server, "streams", "purge", strict.stream, "--yes")
+    (queue,) = json.loads(output(server, "status", strict.stream, "-o", "json"))["Queues"]
+    assert queue["Backlog"]["DeadLetters"] == 0
+
+
 def test_the_list_of_queues_has_their_counts(server, queue):
     queue.put(b"one", b"two", b"three")
     queue.take(1, Limit=1)

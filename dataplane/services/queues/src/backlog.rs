@@ -192,8 +192,8 @@ impl Queues {
         self.catalog.is_current() && stream.is_serving() && (is_old || is_lost)
     }
 
-    /// Removes expired records from the state. A shard that fails does not stop the others.
-    pub(crate) async fn trim(&self, stream: &Stream, queue: &Queue) -> Result<(), QueueError> {
+    /// Removes expired and purged records from the state. A shard that fails does not stop the others.
+    pub async fn trim(&self, stream: &Stream, queue: &Queue) -> Result<(), QueueError> {
         let state = self
             .command(stream, queue, Command::describe(Detail::Cursors))
             .await?;

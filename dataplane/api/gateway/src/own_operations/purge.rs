@@ -12,7 +12,7 @@ use anabranch_domain::{ShardId, ShardPhase, Timestamp};
 use anabranch_pipe_api::purge::{DescribePurgeInput, DescribePurgeOutput, PURGE_NOTICE};
 use anabranch_shard_api::ReadFrom;
 use anabranch_wire::{ApiError, ErrorKind};
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join, join_all};
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,6 +25,8 @@ use crate::services::Services;
 
 /// The time limit of each of the two steps. Together they end before a client gives up, so no purge begins after that.
 const STEP_TIMEOUT: Duration = Duration::from_secs(12);
+/// A queue that takes longer forgets the purged records at its next cleaning.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Shards that are asked at the same time.
 const CONCURRENCY: usize = 64;
@@ -68,7 +70,10 @@ pub(super) async fn purge(services: &Services, input: &PurgeInput) -> Result<Val
         ApiError::new(ErrorKind::ServiceUnavailable, text)
     })?;
     services.size_limits.note_purge(stream);
-    sleep(PURGE_NOTICE).await;
+    // Otherwise the queues would go on counting the dead letters that are gone.
+    let queues = stream.queues.values();
+    let trims = join_all(queues.map(|queue| services.queues.trim(stream, queue)));
+    let _ = join(timeout(QUEUE_TIMEOUT, trims), sleep(PURGE_NOTICE)).await;
     Ok(json!({}))
 }
 

@@ -116,6 +116,81 @@ def test_a_pipe_without_its_stream_is_refused_or_can_be_repaired_and_names_its_d
     expect(dialog).to_contain_text("no longer be listed or replayed: 1.")
 
 
+@pytest.mark.parametrize("noun", ["queue", "pipe"])
+def test_a_deletion_follows_its_losses_and_spares_a_later_object_of_the_same_name(page, own, tmp_path, noun):
+    name = f"same-{noun}"
+    kinesis, dialog = create(own, name), page.get_by_role("dialog")
+    if noun == "queue":
+        output(own, "queue", "create", name, "--stream", name)
+        page.goto(f"{own.admin}/console/streams/{name}/queues")
+        button(page, f"Delete the queue {name}").click()
+        expect(dialog).to_contain_text("Unacknowledged records: 0")
+        kinesis.put_record(StreamName=name, PartitionKey="a", Data=b"x")
+        expect(dialog).to_contain_text("Unacknowledged records: 1")
+        output(own, "queue", "delete", name, "--yes")
+        output(own, "queue", "create", name, "--stream", name)
+    else:
+        spec = {"stream": name, "to": {"http": {"url": Refuser("NaN").url}}}
+        apply_pipe(own, tmp_path, name, **spec)
+        page.goto(f"{own.admin}/console/pipes")
+        button(page, f"Delete the pipe {name}").click()
+        unlock(page, own)
+        expect(dialog).to_contain_text("its position is lost")
+        output(own, "pipe", "delete", name, "--yes", "--data-dir", str(own.data_dir))
+        apply_pipe(own, tmp_path, name, **spec)
+    dialog.get_by_label("To confirm").fill(name)
+    dialog.get_by_label("To confirm").press("Enter")
+    expect(dialog.get_by_role("alert")).to_contain_text("was deleted and created again")
+    expect(button(dialog, "Delete")).to_be_disabled()
+    assert name in output(own, noun, "list")
+
+
+def recreate(server: Server, name: str):
+    kinesis = k.client(server)
+    kinesis.delete_stream(StreamName=name)
+    k.wait_gone(kinesis, name)
+    return create(server, name)
+
+
+def test_a_purge_spares_a_later_stream_that_the_page_has_not_noticed(page, own):
+    create(own, "reborn")
+    page.clock.install()
+    page.goto(f"{own.admin}/console/streams/reborn")
+    button(page, "Purge the stream reborn").click()
+    dialog = page.get_by_role("dialog")
+    dialog.get_by_label("To confirm").fill("reborn")
+    expect(button(dialog, "Purge")).to_be_enabled()
+    # The page polls no more.
+    page.clock.pause_at(page.evaluate("Date.now()") / 1000 + 1)
+    kinesis = recreate(own, "reborn")
+    kinesis.put_record(StreamName="reborn", PartitionKey="a", Data=b"new")
+    with page.expect_request(re.compile("DescribeStreamStatus|PurgeStream")):
+        dialog.get_by_label("To confirm").press("Enter")
+    page.clock.resume()
+    expect(page.get_by_text("was deleted and created again. This page shows the new one.")).to_be_visible()
+    assert [it["Data"] for it in k.read_stream(kinesis, "reborn")[SHARDS[0]]] == [b"new"]
+
+
+def test_the_live_view_misses_nothing_when_it_starts_in_an_outage_or_its_stream_is_replaced(page, own):
+    kinesis = create(own, "gaps")
+    status, rows = page.locator(".search-status"), page.locator("tr.record")
+    page.goto(f"{own.admin}/console/streams/gaps/records?start=live")
+    expect(status).to_contain_text("New records appear here")
+    page.context.set_offline(True)
+    page.get_by_label("Data contains").fill("kept")
+    with page.expect_event("requestfailed", lambda request: "kept" in (request.post_data or "")):
+        button(page, "Search").click()
+    kinesis.put_record(StreamName="gaps", PartitionKey="a", Data="kept 1")
+    page.context.set_offline(False)
+    expect(rows).to_contain_text(["kept 1"])
+
+    page.context.set_offline(True)
+    recreate(own, "gaps").put_record(StreamName="gaps", PartitionKey="a", Data="kept 2")
+    page.context.set_offline(False)
+    expect(rows).to_contain_text(["kept 2"])
+    expect(rows).to_have_count(1)
+
+
 def test_the_live_view_continues_through_a_filter_a_put_a_split_and_an_outage(page, own):
     kinesis = create(own, "live")
     status, rows = page.locator(".search-status"), page.locator("tr.record")

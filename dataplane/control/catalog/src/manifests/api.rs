@@ -178,6 +178,8 @@ pub struct GetManifestsOutput {
 pub struct StoredObject {
     pub kind: Kind,
     pub name: String,
+    /// Tells a stream, a queue or a pipe from a later one with its name.
+    pub uid: Option<String>,
     /// Ready to be applied again. `None` for a Secret, and if the server or the caller cannot read it.
     pub manifest: Option<Value>,
     /// Who changes the object instead of these operations, such as `the Helm release shop`.

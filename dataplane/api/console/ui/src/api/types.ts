@@ -523,6 +523,7 @@ export type Split = {
 export type StoredObject = {
   Kind: Kind;
   Name: string;
+  Uid: string | null;
   Manifest: Json | null;
   Owner: string | null;
   Error: string | null;

@@ -109,7 +109,12 @@ function List({ source }: Props) {
           onConfirm={() => confirm(question)}
         >
           <p>{source.consequences[question.verb]}</p>
-          {question.choice === 'all' && <p>This includes the dead letters that the list does not show.</p>}
+          {question.choice === 'all' && (
+            <p>
+              This includes the dead letters that the list does not show, and those that arrive until you confirm.
+              {source.mayHaveUncounted && !!source.count && ` The pipe has at least ${count(source.count)} now.`}
+            </p>
+          )}
           {question.choice === 'all' && source.isStoppable && <p>This page does the work, so keep it open. You can stop it.</p>}
           {question.verb === 'Replay' && source.replayWarning && <p class="text-Warning">{source.replayWarning}</p>}
         </Dialog>

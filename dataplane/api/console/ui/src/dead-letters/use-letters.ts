@@ -1,13 +1,13 @@
 /** Reads dead letters page by page, and replays or discards them. One thing runs at a time. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { Unreachable, isRefusal, messageOf } from '../api/client';
+import { Unreachable, isMissing, isRefusal, messageOf } from '../api/client';
 import type { Choice, Letter, Reading, Source, Verb } from './source';
 
 const PAGE = 50;
 /** Each report draws the list again, which takes longer than a batch of a queue. */
 const PROGRESS_INTERVAL_MS = 500;
-/** The pause before the list is read again, while the server does not answer. */
+/** The pause before the list is read again, while the server does not answer or the place of the letters is missing. */
 const RETRY_MS = 1000;
 
 type State = {
@@ -44,7 +44,8 @@ class Letters {
       this.set({ activity: null });
     } catch (failure) {
       this.set({ activity: null, failure: messageOf(failure) });
-      if (failure instanceof Unreachable) this.retry = window.setTimeout(() => this.showMore(() => this.forgetFailure()), RETRY_MS);
+      const mayPass = failure instanceof Unreachable || isMissing(failure);
+      if (mayPass) this.retry = window.setTimeout(() => this.showMore(() => this.forgetFailure()), RETRY_MS);
     }
   }
 

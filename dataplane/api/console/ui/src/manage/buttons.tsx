@@ -3,6 +3,7 @@
 import { isCluster, session } from '../api/client';
 import type { Kind } from '../api/manifests';
 import { usePolled } from '../api/queries';
+import type { StreamDetails } from '../api/types';
 import { NOUNS, begin } from './task';
 
 type CreateProps = { kind: Kind; stream?: string; isAllowed: boolean | undefined; isPrimary?: boolean };
@@ -44,12 +45,12 @@ export function ManageButtons({ kind, name, mayEdit, mayDelete }: ManageProps) {
 }
 
 /** A purge changes no manifest, so a stream with an owner has this button too. */
-export const PurgeButton = ({ name }: { name: string }) => (
+export const PurgeButton = ({ stream }: { stream: StreamDetails }) => (
   <button
     type="button"
     class="button quiet"
-    aria-label={`Purge the stream ${name}`}
-    onClick={() => begin({ verb: 'purge', kind: 'DataStream', name })}
+    aria-label={`Purge the stream ${stream.StreamName}`}
+    onClick={() => begin({ verb: 'purge', kind: 'DataStream', stream })}
   >
     Purge
   </button>

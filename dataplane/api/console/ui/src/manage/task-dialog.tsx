@@ -1,9 +1,11 @@
 /** Shows the dialog for the current step of the task, and afterwards what the task did. */
 
-import { useEffect, useState } from 'preact/hooks';
+import { useQuery } from '@tanstack/preact-query';
+import { useEffect } from 'preact/hooks';
 import { adminKey } from '../api/admin-key';
-import { isCluster } from '../api/client';
+import { Unreachable, isCluster } from '../api/client';
 import type { JsonObject, Kind } from '../api/manifests';
+import type { StoredObject } from '../api/types';
 import { Dialog, Failure } from '../components/dialog';
 import { Message } from '../components/message';
 import { path } from '../router';
@@ -11,7 +13,7 @@ import { AdminKeyDialog } from './admin-key-dialog';
 import { DeleteDialog, PurgeDialog } from './delete-dialog';
 import { EditDialog } from './edit-dialog';
 import { isObject } from './manifest';
-import { callFor, getObject } from './operations';
+import { getObject, lossesOf } from './operations';
 import { NOUNS, end, report, task } from './task';
 
 export function TaskDialog() {
@@ -24,7 +26,7 @@ export function TaskDialog() {
   if (current === null) return null;
   if (current.kind === 'Pipe' && !isCluster() && adminKey.value === null) return <AdminKeyDialog />;
   if (current.verb === 'create') return <EditDialog kind={current.kind} stream={current.stream} />;
-  if (current.verb === 'purge') return <PurgeDialog name={current.name} />;
+  if (current.verb === 'purge') return <PurgeDialog stream={current.stream} />;
   return <ChangeDialog key={JSON.stringify(current)} {...current} />;
 }
 
@@ -42,24 +44,29 @@ export const TaskReport = () => (
 
 type Change = { verb: 'edit' | 'delete'; kind: Kind; name: string };
 
-type Preparation = { manifest: JsonObject } | { losses: string[] } | { owner: string } | { failure: string };
+type Preparation = { manifest: JsonObject } | { object: StoredObject; losses: string[] } | { owner: string } | { failure: string };
 
 async function prepare({ verb, kind, name }: Change): Promise<Preparation> {
-  const { Owner: owner, Manifest: manifest, Error: error } = await getObject(kind, name);
+  const object = await getObject(kind, name);
+  const { Owner: owner, Manifest: manifest, Error: error } = object;
   if (owner) return { owner };
   if (verb === 'edit') return isObject(manifest) ? { manifest } : { failure: error ?? 'The server cannot read the manifest.' };
-  const { Objects: objects } = await callFor(kind, 'DeleteManifests', { Objects: [{ Kind: kind, Name: name }], DryRun: true });
-  return { losses: objects.flatMap((object) => object.Losses) };
+  return { object, losses: await lossesOf(kind, object) };
 }
 
 function ChangeDialog({ verb, kind, name }: Change) {
-  const [prepared, setPrepared] = useState<Preparation | null>(null);
-  useEffect(() => {
-    prepare({ verb, kind, name }).then(setPrepared, (error: Error) => setPrepared({ failure: error.message }));
-  }, [verb, kind, name]);
+  const { data, failureReason: failure } = useQuery({
+    queryKey: ['preparation', verb, kind, name],
+    queryFn: () => prepare({ verb, kind, name }),
+    // The dialog stays with what it has opened.
+    staleTime: Infinity,
+    structuralSharing: false,
+    retry: (_, error) => error instanceof Unreachable,
+  });
+  const prepared = data ?? (failure && { failure: failure.message });
   if (prepared === null) return null;
   if ('manifest' in prepared) return <EditDialog kind={kind} stored={prepared.manifest} />;
-  if ('losses' in prepared) return <DeleteDialog kind={kind} name={name} losses={prepared.losses} />;
+  if ('losses' in prepared) return <DeleteDialog kind={kind} object={prepared.object} losses={prepared.losses} />;
   return (
     <Dialog title={`You cannot ${verb} the ${NOUNS[kind]} ${name}`} onClose={end}>
       {'owner' in prepared ? (

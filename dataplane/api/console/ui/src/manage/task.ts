@@ -2,12 +2,13 @@
 
 import { signal } from '@preact/signals';
 import type { Kind } from '../api/manifests';
+import type { StreamDetails } from '../api/types';
 import { navigate } from '../router';
 
 export type Task =
   | { verb: 'create'; kind: Kind; stream?: string }
   | { verb: 'edit' | 'delete'; kind: Kind; name: string }
-  | { verb: 'purge'; kind: 'DataStream'; name: string };
+  | { verb: 'purge'; kind: 'DataStream'; stream: StreamDetails };
 
 export const NOUNS: Record<Kind, string> = { DataStream: 'stream', Queue: 'queue', Pipe: 'pipe' };
 

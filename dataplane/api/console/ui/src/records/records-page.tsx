@@ -1,6 +1,7 @@
 /** The records of a stream: the newest, those that a search finds, or live. */
 
-import { useState } from 'preact/hooks';
+import type { RefObject } from 'preact';
+import { useRef, useState } from 'preact/hooks';
 import type { StreamDetails } from '../api/types';
 import { Failure } from '../components/dialog';
 import { Time } from '../components/time';
@@ -10,10 +11,12 @@ import { type Criteria, hasFilter, isBackward, readCriteria, writeCriteria } fro
 import { FirstRecord, PutRecord } from './put-record';
 import { RecordTable } from './record-table';
 import { SearchForm } from './search-form';
-import { type RunningSearch, useSearch } from './use-search';
+import { type Beginning, type RunningSearch, useSearch } from './use-search';
 
 export function RecordsPage({ stream }: { stream: string }) {
   const [attempt, setAttempt] = useState(0);
+  // It outlives the search, which starts again for a new stream of the same name.
+  const beginning = useRef<Beginning | null>(null);
   const again = () => setAttempt((it) => it + 1);
   // A live view finds the record by itself.
   const showPut = () => readCriteria().start !== 'live' && again();
@@ -26,7 +29,7 @@ export function RecordsPage({ stream }: { stream: string }) {
           <>
             <div class="tab-action">{may(details, 'PutRecord') && <PutRecord stream={stream} onDone={showPut} />}</div>
             {may(details, 'GetRecords') ? (
-              <Records stream={details} attempt={attempt} onSearch={again} />
+              <Records stream={details} attempt={attempt} beginning={beginning} onSearch={again} />
             ) : (
               <p class="notice">You may not read the records of this stream.</p>
             )}
@@ -37,11 +40,11 @@ export function RecordsPage({ stream }: { stream: string }) {
   );
 }
 
-function Records({ stream, attempt, onSearch }: { stream: StreamDetails; attempt: number; onSearch: () => void }) {
+type Props = { stream: StreamDetails; attempt: number; beginning: RefObject<Beginning | null>; onSearch: () => void };
+
+function Records({ stream, attempt, beginning, onSearch }: Props) {
   const criteria = readCriteria();
-  // A purge, also by someone else, removes what the search has found.
-  const version = `${attempt} ${stream.PurgedAt}`;
-  const search = useSearch(stream.StreamName, criteria, version);
+  const search = useSearch(stream, criteria, attempt, beginning);
   const { records, isAtEnd } = search.progress;
   const isEmpty = isBrowsing(criteria) && criteria.shard === '' && isAtEnd && records.length === 0;
   return (
@@ -59,7 +62,7 @@ function Records({ stream, attempt, onSearch }: { stream: StreamDetails; attempt
       {isEmpty && may(stream, 'PutRecord') && <FirstRecord stream={stream.StreamName} onDone={onSearch} />}
       {records.length > 0 && (
         <RecordTable
-          key={`${version} ${JSON.stringify(criteria)}`}
+          key={`${attempt} ${stream.PurgedAt} ${JSON.stringify(criteria)}`}
           stream={stream.StreamName}
           records={records}
           isComplete={!search.isRunning}

@@ -5,6 +5,7 @@ import { call } from '../api/client';
 import type { ShardDetails, StreamDetails } from '../api/types';
 import { Dialog } from '../components/dialog';
 import { percent, shortShardId } from '../format';
+import { checkSameStream } from '../manage/operations';
 import { loadBackground } from '../river/colours';
 import { navigate, to } from '../router';
 import { may } from '../stream/stream-frame';
@@ -86,6 +87,12 @@ function Offer({ title, loads, onClick }: { title: string; loads: [number[], num
   );
 }
 
+async function reshard(stream: StreamDetails, change: () => Promise<unknown>): Promise<void> {
+  await checkSameStream(stream);
+  await change();
+  navigate(to('streams', stream.StreamName));
+}
+
 function SplitDialog({ stream, shard, split, onClose }: Props & { split: Split; onClose: () => void }) {
   const { StreamName } = stream;
   const [lower, upper] = split.Shares;
@@ -96,7 +103,7 @@ function SplitDialog({ stream, shard, split, onClose }: Props & { split: Split; 
       action="Split"
       isDisabled={shard.Split === null}
       onClose={onClose}
-      onConfirm={() => call('SplitShard', input).then(() => navigate(to('streams', StreamName)))}
+      onConfirm={() => reshard(stream, () => call('SplitShard', input))}
     >
       {shard.Split === null ? (
         <Outdated />
@@ -124,7 +131,7 @@ function MergeDialog({ stream, shard, merge, onClose }: Props & { merge: Merge; 
       action="Merge"
       isDisabled={!current}
       onClose={onClose}
-      onConfirm={() => call('MergeShards', input).then(() => navigate(to('streams', StreamName)))}
+      onConfirm={() => reshard(stream, () => call('MergeShards', input))}
     >
       {current ? (
         <p>

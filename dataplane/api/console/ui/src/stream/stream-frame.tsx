@@ -1,7 +1,7 @@
 /** The title and the tabs of a stream, and what its screens share. */
 
 import { type ComponentChildren, Fragment } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { session } from '../api/client';
 import { usePolled } from '../api/queries';
 import type { StreamDetails } from '../api/types';
@@ -11,6 +11,7 @@ import { LevelMark } from '../components/level';
 import { Message } from '../components/message';
 import { duration, plural, shorten } from '../format';
 import { ManageButtons, PurgeButton } from '../manage/buttons';
+import { replacedText } from '../manage/operations';
 import { task } from '../manage/task';
 import { to } from '../router';
 
@@ -61,6 +62,9 @@ export function StreamFrame({ name, screen, children }: Props) {
   const { data: stream, error } = usePolled('DescribeStreamStatus', { StreamName: name }, 2);
   // An open dialog is about this stream, and not about a later one with its name.
   useEffect(() => (stream ? () => void (task.value = null) : undefined), [stream?.CreatedAt]);
+  const first = useRef(stream);
+  if (first.current?.StreamName !== name) first.current = stream;
+  const isReplaced = stream !== null && stream.CreatedAt !== first.current?.CreatedAt;
   const screens = (Object.keys(TITLES) as Screen[]).filter((it) => it === screen || hasTab(it, stream));
   return (
     <>
@@ -77,7 +81,7 @@ export function StreamFrame({ name, screen, children }: Props) {
           </span>
         )}
         {stream && <Settings stream={stream} />}
-        {stream && may(stream, 'PurgeStream') && <PurgeButton name={name} />}
+        {stream && may(stream, 'PurgeStream') && <PurgeButton stream={stream} />}
         {stream && (
           <ManageButtons kind="DataStream" name={name} mayEdit={may(stream, 'EditStream')} mayDelete={may(stream, 'DeleteStream')} />
         )}
@@ -94,6 +98,11 @@ export function StreamFrame({ name, screen, children }: Props) {
         ))}
       </nav>
       <DataNotice data={stream} error={error} />
+      {isReplaced && (
+        <p class="notice" role="alert">
+          {replacedText('DataStream', name)} This page shows the new one.
+        </p>
+      )}
       {stream && <Fragment key={stream.CreatedAt}>{children(stream)}</Fragment>}
     </>
   );

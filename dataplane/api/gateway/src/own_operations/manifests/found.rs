@@ -79,6 +79,14 @@ impl<'a> Found<'a> {
         }
     }
 
+    pub(super) fn uid(self) -> Option<String> {
+        match self.part {
+            Part::Stream => Some(self.stream.uid.to_string()),
+            Part::Consumer(_) => None,
+            Part::Queue(queue) => Some(queue.uid.to_string()),
+        }
+    }
+
     pub(super) fn target(self, access: &'a Access<'_>) -> Target<'a> {
         match self.part {
             Part::Stream => access.stream_named(self.stream.name.as_str()),

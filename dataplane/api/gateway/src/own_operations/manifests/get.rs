@@ -90,6 +90,7 @@ fn stored(services: &Services, access: &Access<'_>, found: Found<'_>) -> StoredO
     let object = found.name();
     let denial = found.require_reading(access).err();
     StoredObject {
+        uid: found.uid(),
         owner: services.status.origin(&object).owner,
         manifest: denial.is_none().then(|| found.manifest(services)),
         error: denial.and_then(|it| it.message),

@@ -194,6 +194,7 @@ fn find(pipes: &Preview, object: &ObjectName) -> Option<StoredObject> {
     let mut stored = StoredObject {
         kind: object.kind,
         name: name.clone(),
+        uid: None,
         manifest: None,
         owner: None,
         error: None,
@@ -215,6 +216,7 @@ fn find(pipes: &Preview, object: &ObjectName) -> Option<StoredObject> {
         stored.owner = Some("a channel (UpdateChannel and DeleteChannel)".to_owned());
     }
     Some(StoredObject {
+        uid: pipe.desired.as_ref().ok().and_then(|it| it.uid.clone()),
         manifest: pipe.manifest.as_deref().map(|it| json!(portable(it))),
         error: pipe.desired.as_ref().err().cloned(),
         ..stored

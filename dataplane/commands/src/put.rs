@@ -42,7 +42,7 @@ const LINGER: Duration = Duration::from_millis(50);
 /// Write records: one from the command line, or one per line of input
 ///
 /// With DATA, writes one record and prints its shard and sequence number. Otherwise reads standard input, or a file
-/// with --file, and writes each line as one record in batches with PutRecords. Throttled records and failed calls are
+/// with --file, and writes each line as one record in batches with PutRecords. Throttled records and failed batches are
 /// retried. Delivery is at least once: if a response is lost, the retry may write a record twice.
 ///
 /// Unpacks input in gzip or zstd. Refuses input whose lines are not records, such as Parquet or indented JSON.

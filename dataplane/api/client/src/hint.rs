@@ -84,6 +84,18 @@ fn for_cause(kind: ErrorKind, message: &str) -> Option<&'static str> {
                 "wait until the stream is ACTIVE: `anabranch streams describe STREAM` shows its status",
             ),
         ],
+        // A full disk and an overloaded server have the same error type, and more shards help neither.
+        ErrorKind::ProvisionedThroughputExceededException => &[
+            (
+                "Rate exceeded for shard",
+                "a shard is at its write limit: write more slowly, or use more partition keys. Without autoscaling, add shards with \
+                 `anabranch reshard STREAM --to N`",
+            ),
+            (
+                "Rate exceeded for Shard",
+                "the consumers of a shard share its read limit: poll less often, or use enhanced fan-out",
+            ),
+        ],
         ErrorKind::ValidationException => &[(
             "is in On-Demand mode",
             "the service chooses the number of shards: `anabranch streams update STREAM --provisioned` lets you choose it",
@@ -97,10 +109,6 @@ fn for_cause(kind: ErrorKind, message: &str) -> Option<&'static str> {
 /// Hint for an AWS error type with the server's `message`.
 pub(crate) fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> {
     Some(match kind {
-        ErrorKind::ProvisionedThroughputExceededException => {
-            "the shards are at their throughput limit: write more slowly, use more partition keys, or add shards with \
-             `anabranch reshard STREAM --to N`"
-        }
         ErrorKind::LimitExceededException => {
             "retry later, or raise the limit on the server (`anabranch standalone --help`, section on limits)"
         }
@@ -152,6 +160,7 @@ mod tests {
     fn a_hint_names_the_command_that_helps_or_is_left_out() {
         let missing = ErrorKind::ResourceNotFoundException;
         let in_use = ErrorKind::ResourceInUseException;
+        let throttled = ErrorKind::ProvisionedThroughputExceededException;
         for (kind, message, command) in [
             (
                 missing,
@@ -164,6 +173,12 @@ mod tests {
                 "anabranch shards",
             ),
             (missing, "Consumer c has no leases.", "anabranch consumers"),
+            (
+                throttled,
+                "Rate exceeded for shard x in stream s",
+                "reshard",
+            ),
+            (throttled, "Rate exceeded for Shard - 0/s/x", "fan-out"),
             (
                 in_use,
                 "To delete s anyway, set the EnforceConsumerDeletion parameter",
@@ -179,6 +194,10 @@ mod tests {
             assert!(hint.contains(command), "{message}: {hint}");
         }
         assert_eq!(for_error(missing, "Pipe p does not exist."), None);
+        assert_eq!(
+            for_error(throttled, "Rate exceeded: the server is overloaded."),
+            None
+        );
         assert_eq!(
             for_error(in_use, "Consumer c is not in ACTIVE status."),
             None

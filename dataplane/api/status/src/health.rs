@@ -140,7 +140,7 @@ fn mirror_behind(pipe: &Pipe) -> Option<Problem> {
     (lag > LAG_MAX).then(|| Problem {
         level: Level::Warning,
         text: format!("Mirror {} is {} behind its source.", pipe.pipe_name, duration(lag)),
-        advice: "If it runs and does not catch up, give this stream more shards, or let it read by enhanced fan-out.".to_owned(),
+        advice: "If it runs and does not catch up, set source.consumerArn, or add shards if this stream has no autoscaling.".to_owned(),
         screen: Screen::Pipes,
         name: Some(pipe.pipe_name.clone()),
     })

@@ -136,7 +136,7 @@ const RULES: [Rule; 7] = [
         value: Settings::retention,
         applies: |source, target| target.retention_hours < source.retention_hours,
         is_severe: false,
-        consequence: "the copies are kept for a shorter time",
+        consequence: "the copies are kept for a shorter time until the mirror has raised it",
     },
     Rule {
         field: "mode",
@@ -159,7 +159,7 @@ const RULES: [Rule; 7] = [
             source.encryption_key.is_some() && target.encryption_key.is_none()
         },
         is_severe: false,
-        consequence: "the copies are stored unencrypted",
+        consequence: "the copies are stored unencrypted until the mirror has encrypted the target",
     },
 ];
 

@@ -242,7 +242,7 @@ impl Calls {
         };
         let has_timed_out = self.abandon(|call| call.deadline <= now, timed_out, now);
         if has_timed_out {
-            warn!("call timed out: restart the function if it hangs");
+            warn!("call timed out: outside Kubernetes, restart the function if it hangs");
             if self.phase == Phase::Serving {
                 self.phase = Phase::Hanging;
             }

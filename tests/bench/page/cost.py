@@ -20,8 +20,8 @@ HOURS = 730
 #: The GiB in a month for each MiB/s.
 MONTH_GIB = HOURS * 3600 / 1024
 DAY_GIB = 24 * 3600 / 1024
-#: For each MiB/s: 24 hours, three replicas, and room for expired records.
-VOLUME_GIB = DAY_GIB * 3 * 1.25
+#: For each MiB/s: 24 hours, three replicas, and the margin of the page on sizing.
+VOLUME_GIB = DAY_GIB * 3 * 1.5
 #: Three nodes with two cores.
 CORES_MIN = 6
 SHARD_LOAD = 0.65

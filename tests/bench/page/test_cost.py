@@ -28,9 +28,9 @@ def test_the_bill_follows_from_the_counters() -> None:
     text = page(runs(3300, 30, 30))
     assert "polling consumer | 0.10 |" in text and "each subscriber | 0.20 |" in text
     assert "sends 120 bytes between zones" in text
-    # At 100 MiB/s: $897 for nodes, $2,531 for volumes, and $5,133 for one crossing of each byte.
-    assert "| Anabranch, JSON | 290 | 980 | 8,600 |" in text
-    assert "100 MiB/s of JSON costs $900 for 26 cores, $2,500 for volumes and $5,100 for traffic." in text
+    # At 100 MiB/s: $897 for nodes, $3,038 for volumes, and $5,133 for one crossing of each byte.
+    assert "| Anabranch, JSON | 290 | 1,000 | 9,100 |" in text
+    assert "100 MiB/s of JSON costs $900 for 26 cores, $3,000 for volumes and $5,100 for traffic." in text
     assert "| Kinesis, provisioned | 60 | 550 | 5,500 |" in text
     assert "free traffic, Anabranch is cheaper" in text and "JSON, Anabranch is more expensive" in text
 

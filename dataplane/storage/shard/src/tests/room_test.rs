@@ -28,9 +28,13 @@ fn leader(cluster: &Cluster) -> usize {
 fn a_replica_without_room_stops_taking_records_and_catches_up_later() {
     for is_leader in [false, true] {
         let cluster = Cluster::new();
-        let mut written = vec![cluster.append("first")];
+        // A follower that was not listening at first counts as having room only after an answer, which precedes its second record.
+        let mut written = Vec::new();
+        for text in ["first", "second"] {
+            written.push(cluster.append(text));
+            (0..3).for_each(|slot| cluster.wait_for(slot, &written));
+        }
         let full = (leader(&cluster) + usize::from(!is_leader)) % 3;
-        cluster.wait_for(full, &written);
         set_room(&cluster, full, false);
 
         written.extend((0..100).map(|_| cluster.append(&"x".repeat(1_000))));

@@ -44,13 +44,22 @@ fn puts_and_reads_continue_wherever_the_executor_stops() {
     holds("handover", if is_nightly() { 0..=9 } else { 7..=7 });
 }
 
-/// With seed 1, a leader receives no large packets. With seed 2, its own do not reach its followers. The 26 seeds have each fault
-/// with and without a split, and every other one has a queue.
+/// With seed 1, a leader receives no large packets. At night, this test and the next have each fault with and without a split, and
+/// every other seed has a queue. They are two tests so that they use two cores.
 #[test]
 fn calls_succeed_while_a_leader_half_works() {
     holds(
         "partial",
-        if is_nightly() { 10_010..=10_035 } else { 1..=2 },
+        if is_nightly() { 10_010..=10_022 } else { 1..=1 },
+    );
+}
+
+/// With seed 2, the large packets of a leader do not reach its followers.
+#[test]
+fn calls_succeed_during_further_partial_faults() {
+    holds(
+        "partial",
+        if is_nightly() { 10_023..=10_035 } else { 2..=2 },
     );
 }
 

@@ -277,13 +277,13 @@ impl Kubectl {
         self.read(&arguments, String::new(), deadline)
     }
 
-    /// The first object with these labels.
+    /// One of the objects with these labels.
     fn first(&self, kind: &str, labels: &str, deadline: Instant) -> anyhow::Result<Option<Value>> {
         let arguments = ["get", kind, "--selector", labels, "--output", "json"];
         let listed = self.read(&arguments, String::new(), deadline)?;
         ensure!(listed.status.success(), "`kubectl get {kind}` failed");
         let list: Value = serde_json::from_slice(&listed.output)?;
-        Ok(list["items"].get(0).cloned())
+        Ok(preferred(&list).cloned())
     }
 
     fn forward(&self, kind: &str, object: &Value, port: &Value) -> Result<Process, Failure> {
@@ -297,6 +297,12 @@ impl Kubectl {
             .spawn()?;
         Ok(Process(child))
     }
+}
+
+/// The chart's object comes first, because the keys of applications have fewer permissions than its key.
+fn preferred(list: &Value) -> Option<&Value> {
+    let items = list["items"].as_array()?.iter();
+    items.min_by_key(|item| item["metadata"]["labels"]["app.kubernetes.io/name"] != "anabranch")
 }
 
 impl Process {
@@ -379,6 +385,17 @@ fn entry(secret: &Value, key: &str) -> Result<String, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_key_of_the_chart_comes_before_that_of_an_application() {
+        let of_application = serde_json::json!({"metadata": {"name": "airflow-key"}});
+        let of_chart =
+            serde_json::json!({"metadata": {"labels": {"app.kubernetes.io/name": "anabranch"}}});
+        let both = serde_json::json!({"items": [of_application, of_chart]});
+        assert_eq!(preferred(&both), Some(&of_chart));
+        let alone = serde_json::json!({"items": [of_application]});
+        assert_eq!(preferred(&alone), Some(&of_application));
+    }
 
     #[test]
     fn options_of_kubectl_can_stand_anywhere() {

@@ -112,7 +112,7 @@ enum PipeCommand {
     /// that the target accepts the records. PostgreSQL gets the rows in a transaction that is rolled back, which can advance a
     /// sequence.
     Try(TryArgs),
-    /// Pause a pipe. It keeps its position
+    /// Pause a pipe, and wait until it has stopped. It keeps its position
     Pause(ControlArgs),
     /// Resume a paused pipe
     Resume(ControlArgs),

@@ -22,7 +22,24 @@ pub(super) async fn pause(args: &ControlArgs) -> Result<Outcome, Failure> {
         is_paused: Some(true),
         ..update_of(args)
     };
-    send(args, &update, "pauses").await
+    let outcome = send(args, &update, "pauses").await?;
+
+    // The user may be about to repair the target, so no batch may follow.
+    let kinesis = args.client.connect()?;
+    if let Ok(Some(_)) = status_of(&kinesis, args).await
+        && wait_for_status(&kinesis, args, has_stopped).await.is_none()
+    {
+        let name = &args.pipe;
+        print_message(&format!(
+            "{name} has not stopped yet, and may still deliver a batch: `anabranch status` shows its state"
+        ));
+    }
+    Ok(outcome)
+}
+
+/// `is_paused` says only that a pause was requested.
+fn has_stopped(pipe: &Pipe) -> bool {
+    pipe.phase == Some(PipePhase::Paused) || pipe.has_lost_worker
 }
 
 pub(super) async fn resume(args: &ControlArgs) -> Result<Outcome, Failure> {
@@ -123,9 +140,6 @@ async fn pause_for_move(kinesis: &Kinesis, args: &ControlArgs) -> Result<bool, F
     };
     let UpdatePipeOutput { .. } = kinesis.call(Operation::UPDATE_PIPE, &update).await?;
     print_message(&format!("{} is paused until it has moved", args.pipe));
-
-    // `is_paused` says only that a pause was requested. The phase says whether the pipe has stopped.
-    let has_stopped = |pipe: &Pipe| pipe.phase == Some(PipePhase::Paused) || pipe.has_lost_worker;
     wait_for_status(kinesis, args, has_stopped).await;
     Ok(true)
 }

@@ -4,7 +4,7 @@ metadata: {name: anabranch}
 spec:
   interval: 1h
   url: https://git.example/mirrors/anabranch.git
-  ref: {tag: v0.5.0}
+  ref: {tag: v0.7.0}
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease

@@ -6,7 +6,7 @@ spec:
   destination: {server: "https://kubernetes.default.svc", namespace: streams}
   sources:
     - repoURL: https://git.example/mirrors/anabranch.git
-      targetRevision: v0.5.0
+      targetRevision: v0.7.0
       path: charts/anabranch
       helm:
         valueFiles: [values-production.yaml, $platform/anabranch/values.yaml]

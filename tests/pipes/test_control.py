@@ -6,7 +6,6 @@ import json
 import subprocess
 import time
 from pipes.stand_ins import manifests
-from pipes.test_formats import listed
 from pipes.test_functions import HANDLER, function_pipe, put
 
 import pytest
@@ -40,7 +39,8 @@ def test_a_pipe_is_paused_resumed_and_moved(kinesis, make_stream, server, start_
     function = start_function(HANDLER, pipe.runtime_api)
     eventually(lambda: function.seen() == ["k 1", "k 2"], what="two records")
     anabranch(server, "pipe", "pause", stream)
-    assert listed(server, stream)["Phase"] == "Paused"
+    listed = json.loads(anabranch(server, "pipe", "list", "-o", "json"))
+    assert [it["Phase"] for it in listed if it["PipeName"] == stream] == ["Paused"]
     pipe.wait_for(f"{stream}: paused")
     put(kinesis, stream, "3")
     time.sleep(1)

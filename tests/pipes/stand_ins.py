@@ -104,6 +104,10 @@ class StandIn(ThreadingHTTPServer):
         self.shutdown()
         self.server_close()
 
+    def __exit__(self, *_) -> None:
+        """The inherited method only closes the socket, on which the thread would then spin."""
+        self.close()
+
 
 class Handler(BaseHTTPRequestHandler):
     server: StandIn

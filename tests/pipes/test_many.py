@@ -42,7 +42,7 @@ def records(kinesis, stream: str) -> int:
     return found
 
 
-# It keeps a processor busy for a minute.
+# It keeps a processor busy for up to two minutes, and takes several times as long beside other tests.
 @pytest.mark.nightly
 def test_all_pipes_deliver_and_idle_ones_write_nothing(tmp_path: Path):
     (tmp_path / "all.yaml").write_text(manifests())
@@ -51,7 +51,7 @@ def test_all_pipes_deliver_and_idle_ones_write_nothing(tmp_path: Path):
         for number in range(STREAMS):
             kinesis.put_record(StreamName=f"in-{number}", PartitionKey="k", Data=b"x")
         copies = lambda: sum(records(kinesis, f"out-{number}") for number in range(STREAMS))  # noqa: E731
-        k.eventually(lambda: copies() >= PIPES, seconds=300, what="a copy of each pipe")
+        k.eventually(lambda: copies() >= PIPES, seconds=900, what="a copy of each pipe")
         time.sleep(5)
         before, start = writes(server), time.monotonic()
         time.sleep(15)

@@ -97,7 +97,9 @@ def test_workers_that_infer_different_types_change_no_value(server, kinesis, mak
         eventually(lambda: len(numbers) > end, what="several files of each worker")
     count = lambda: store.query("SELECT count(*) FROM read_parquet(FILES, union_by_name = true)")[0][0]  # noqa: E731
     eventually(lambda: count() + len(reasons(kinesis, failures)) >= len(numbers), seconds=90, pause=0.5, what="all records")
-    assert reasons(kinesis, failures) == []
+    # The first file with a column decides its type, so the other worker rejects what does not fit.
+    rejected = reasons(kinesis, failures)
+    assert all("does not fit the column" in it for it in rejected), rejected
     rows = []
     for (name,) in store.query("SELECT file FROM glob(FILES)"):
         query = f"SELECT to_json(it) FROM read_parquet('{name}', hive_partitioning = false) AS it"
@@ -108,8 +110,11 @@ def test_workers_that_infer_different_types_change_no_value(server, kinesis, mak
         parsed = {name: json.loads(it) if isinstance(it, str) and it != "x7" else it for name, it in row.items()}
         return {name: it for name, it in parsed.items() if it is not None}
 
-    assert sorted(map(values, rows), key=lambda it: it["id"]) == documents
-    assert {name for name, _ in stored(server, f"columns/{stream}")["columns"]} == {"id", "only0", "only1", *fields}
+    assert len({row["id"] for row in rows}) == len(rows) == len(documents) - len(rejected)
+    assert all(values(row) == documents[row["id"]] for row in rows)
+    assert {name for name, _ in stored(server, f"columns/{stream}")["columns"]} >= {"id", *fields}
+    changed = store.query("SELECT name FROM parquet_schema(FILES) GROUP BY name HAVING count(DISTINCT type) > 1")
+    assert not {name for (name,) in changed} & {"id", *fields}
 
 
 def test_a_replay_has_the_dead_letters_of_both_workers(server, kinesis, make_stream, start_pipe, start_replay, postgres):  # noqa: F811

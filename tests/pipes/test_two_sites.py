@@ -457,8 +457,9 @@ def test_one_command_takes_fifty_streams_that_were_created_together(tmp_path):
                 assert source.write("processed", stream) <= source.process(f"app-{stream}", stream)
             target.run("failover", "--wait", "2m", "--dry-run")
             leave_behind(first, second)
+            moment = time.time() + 3
             for stream in streams:
-                target.wait_for_positions(f"app-{stream}", stream=stream, beyond=3 if stream == streams[0] else -5)
+                target.wait_for_positions(f"app-{stream}", stream=stream, beyond=moment - time.time())
             waiting = [source.write("waiting", stream) for stream in streams]
             target.run("failover", "--wait", "2m", "--dry-run")
 

@@ -147,7 +147,7 @@ impl Accounts {
     }
 }
 
-fn subtract<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: K, amount: usize) {
+fn subtract<K: Copy + Eq + Hash>(counts: &mut HashMap<K, usize>, key: K, amount: usize) {
     match counts.get_mut(&key) {
         Some(count) if *count > amount => *count -= amount,
         _ => drop(counts.remove(&key)),

@@ -7,8 +7,7 @@ use anabranch_wire::ErrorKind;
 use anabranch_wire::shapes::{ChildShard, SubscribeToShardInput};
 use tokio::time::Instant;
 
-use super::retry::retrying;
-use super::start::resumable;
+use super::retry::{resumable, retrying};
 use super::{Event, ReadTiming, ReaderContext, ShardEvent};
 use crate::connection::Sharing;
 use crate::subscription::Arrival;

@@ -7,8 +7,7 @@ use anabranch_wire::shapes::{
 };
 use anabranch_wire::{Action, ErrorKind};
 
-use super::retry::retrying;
-use super::start::resumable;
+use super::retry::{resumable, retrying};
 use super::{Event, ReadStep, ReadTiming, ReaderContext};
 use crate::{CallError, Kinesis, Position, StreamAddress, list_shards};
 

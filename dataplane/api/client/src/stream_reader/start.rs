@@ -17,15 +17,6 @@ pub struct StreamStart {
     arrival: OnceCell<Option<Timestamp>>,
 }
 
-/// Where to resume a read that is about to begin at `position`. A second request for `LATEST` would skip the records in between.
-pub(super) fn resumable(position: &Position, kinesis: &Kinesis) -> Position {
-    match (position, kinesis.server_time()) {
-        (Position::Latest, Some(now)) => Position::Time(Timestamp(now.earliest)),
-        (Position::Latest, None) => Position::Time(kinesis.server_now()),
-        _ => position.clone(),
-    }
-}
-
 impl StreamStart {
     pub fn new(stream: &str, from: Position) -> Self {
         Self {

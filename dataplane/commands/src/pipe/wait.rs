@@ -107,6 +107,7 @@ async fn wait_for(
     // How long after the start the next lag in records is measured at the earliest. The first one may be from before the start.
     let mut measured_after = None;
     let mut has_warned = false;
+    let mut was_held = false;
     let mut wants_current = expected == Expected::AnyPipe;
     loop {
         // The lag is compared with a duration, so the clock of this machine does not matter.
@@ -128,11 +129,10 @@ async fn wait_for(
             .as_ref()
             .filter(|pipe| pipe.mirror.is_none())
             .and_then(|pipe| pipe.lag);
-        // After a purge, a pipe may still hold records that are no lag. It counts them when it lets them go.
-        let holds_purged = pipe.as_ref().is_some_and(|pipe| {
-            lag.is_some_and(|lag| lag.records == 0)
-                && (pipe.blocked.is_some() || pipe.waiting_at.is_some())
-        });
+        // After a purge, a pipe may still hold records that are no lag. It counts them shortly after it has let them go.
+        let is_held = pipe.as_ref().is_some_and(is_held_by_record);
+        let holds_purged = (is_held || was_held) && lag.is_some_and(|lag| lag.records == 0);
+        was_held = is_held;
         let measured = lag.filter(|_| !holds_purged);
         let phase = pipe.as_ref().and_then(|pipe| pipe.phase);
         let is_current = listed.is_current && phase == Some(PipePhase::Running);
@@ -179,6 +179,10 @@ async fn wait_for(
         measured_after = measured.filter(|_| pause == LAG_INTERVAL).and(Some(waited));
         sleep(pause).await;
     }
+}
+
+fn is_held_by_record(pipe: &Pipe) -> bool {
+    pipe.blocked.is_some() || pipe.waiting_at.is_some()
 }
 
 /// Whether all records of `lag` have arrived after the start of the command. Their age is rounded down.

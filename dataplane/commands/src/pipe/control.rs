@@ -102,7 +102,7 @@ pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> 
     Ok(outcome)
 }
 
-fn record_to_skip(pipe: &Pipe) -> Option<&RecordId> {
+pub(super) fn record_to_skip(pipe: &Pipe) -> Option<&RecordId> {
     pipe.blocked.as_ref().or(pipe.waiting_at.as_ref())
 }
 

@@ -14,6 +14,7 @@ use clap::Args;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::control::record_to_skip;
 use crate::table::{counted, state_with_lag};
 
 /// The pause between two current lags grows from this with the time waited, because each costs the server a measurement.
@@ -130,7 +131,7 @@ async fn wait_for(
             .filter(|pipe| pipe.mirror.is_none())
             .and_then(|pipe| pipe.lag);
         // After a purge, a pipe may still hold records that are no lag. It counts them shortly after it has let them go.
-        let is_held = pipe.as_ref().is_some_and(is_held_by_record);
+        let is_held = pipe.as_ref().and_then(record_to_skip).is_some();
         let holds_purged = (is_held || was_held) && lag.is_some_and(|lag| lag.records == 0);
         was_held = is_held;
         let measured = lag.filter(|_| !holds_purged);
@@ -179,10 +180,6 @@ async fn wait_for(
         measured_after = measured.filter(|_| pause == LAG_INTERVAL).and(Some(waited));
         sleep(pause).await;
     }
-}
-
-fn is_held_by_record(pipe: &Pipe) -> bool {
-    pipe.blocked.is_some() || pipe.waiting_at.is_some()
 }
 
 /// Whether all records of `lag` have arrived after the start of the command. Their age is rounded down.

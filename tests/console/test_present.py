@@ -160,8 +160,8 @@ def test_a_purge_spares_a_later_stream_that_the_page_has_not_noticed(page, own):
     dialog = page.get_by_role("dialog")
     dialog.get_by_label("To confirm").fill("reborn")
     expect(button(dialog, "Purge")).to_be_enabled()
-    # The page polls no more.
-    page.clock.pause_at(page.evaluate("Date.now()") / 1000 + 1)
+    # The page polls no more. The time must still be ahead when the browser gets it.
+    page.clock.pause_at(page.evaluate("Date.now()") / 1000 + 20)
     kinesis = recreate(own, "reborn")
     kinesis.put_record(StreamName="reborn", PartitionKey="a", Data=b"new")
     with page.expect_request(re.compile("DescribeStreamStatus|PurgeStream")):

@@ -38,11 +38,7 @@ pub async fn send_to_tables(
     let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
     loop {
         let stream = stream(services, deadline).await?;
-        let Some(shard) = stream.shards.values().next() else {
-            return Err(StateError::Unavailable(
-                "their stream has no shard".to_owned(),
-            ));
-        };
+        let shard = stream.shards.values().next().expect("it has its shard");
 
         let result = services
             .states

@@ -23,7 +23,9 @@ pub struct InternalStream {
 }
 
 impl InternalStream {
-    /// Returns the stream once it serves. Creates it if it does not exist.
+    /// Returns the stream once it serves with all its shards. Creates it if it does not exist.
+    ///
+    /// In a cluster, a stream lacks the shards whose objects were deleted, until the operator has recovered them.
     pub async fn wait_or_create(
         self,
         catalog: &dyn Catalog,
@@ -35,14 +37,18 @@ impl InternalStream {
         loop {
             let snapshot = catalog.snapshot();
             let stream = snapshot.streams.get(self.name);
-            if let Some(stream) = stream.filter(|it| it.is_serving()) {
+            let is_whole =
+                |it: &&Arc<Stream>| it.is_serving() && it.shards.len() >= self.shard_count;
+            if let Some(stream) = stream.filter(is_whole) {
                 return Ok(Arc::clone(stream));
             }
             if stream.is_none() && catalog.is_current() {
                 self.create(catalog, entropy).await?;
             }
             if Instant::now() >= deadline {
-                return Err(unavailable("their stream is still being created"));
+                return Err(unavailable(
+                    "their stream is still being created or recovered",
+                ));
             }
             let next_attempt = deadline.min(Instant::now() + CREATE_INTERVAL);
             // A change of the catalog may be the creation.
@@ -71,5 +77,85 @@ impl InternalStream {
             Err(error) => warn!(stream = self.name, %error, "internal stream not created"),
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::Timestamp;
+    use anabranch_domain::catalog::{Account, Change, Snapshot, StreamBecameActive};
+    use anabranch_domain::names::TABLES_STREAM;
+    use anabranch_domain::quota::Limits;
+    use anabranch_process::SystemEntropy;
+    use futures_util::future::BoxFuture;
+    use tokio::sync::watch;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Has the first snapshot until `recovered_at`, and then the second.
+    struct Recovering {
+        snapshots: [Arc<Snapshot>; 2],
+        recovered_at: Instant,
+        versions: watch::Sender<u64>,
+    }
+
+    impl Catalog for Recovering {
+        fn snapshot(&self) -> Arc<Snapshot> {
+            Arc::clone(&self.snapshots[usize::from(Instant::now() >= self.recovered_at)])
+        }
+
+        fn commit(&self, _: Change) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
+            unreachable!("the stream exists")
+        }
+
+        fn subscribe(&self) -> watch::Receiver<u64> {
+            self.versions.subscribe()
+        }
+    }
+
+    fn with_tables() -> Snapshot {
+        let account = Account::new(
+            "000000000000".parse().expect("an account"),
+            "us-east-1".parse().expect("a region"),
+        );
+        let name = || TABLES_STREAM.parse().expect("a name");
+        let uid = StreamUid::from_bits(1);
+        let changes: [Change; 2] = [
+            CreateStream::new(name(), uid, vec![ShardUid::from_bits(2)]).into(),
+            StreamBecameActive { name: name(), uid }.into(),
+        ];
+        let empty = Snapshot::new(account, Limits::unlimited());
+        changes.iter().fold(empty, |snapshot, change| {
+            let applied = snapshot.apply(change, Timestamp::from_secs(1_700_000_000));
+            applied.expect("a valid change").0
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_waits_for_the_recovery_of_a_deleted_shard() {
+        let whole = with_tables();
+        let mut stream = Stream::clone(&whole.streams[TABLES_STREAM]);
+        stream.shards.clear();
+        let mut without_shard = whole.clone();
+        (without_shard.streams).insert(stream.name.clone(), Arc::new(stream));
+        let catalog = Recovering {
+            snapshots: [without_shard, whole].map(Arc::new),
+            recovered_at: Instant::now() + Duration::from_secs(5),
+            versions: watch::Sender::new(0),
+        };
+        let tables = InternalStream {
+            name: TABLES_STREAM,
+            shard_count: 1,
+        };
+        let entropy = SystemEntropy::new();
+        let wait = || {
+            let deadline = Instant::now() + Duration::from_secs(2);
+            tables.wait_or_create(&catalog, &entropy, deadline)
+        };
+
+        assert!(matches!(wait().await, Err(StateError::Unavailable(_))));
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(wait().await.expect("recovered").shards.len(), 1);
     }
 }

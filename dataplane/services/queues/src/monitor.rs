@@ -14,7 +14,7 @@ use tracing::{debug, warn};
 use crate::api::{Measured, QueueError};
 use crate::metrics::QueueMetrics;
 use crate::protocol::{Command, Id, Identity, Retain};
-use crate::queues::Queues;
+use crate::queues::{Queues, STATE_STREAM};
 
 /// The usual scrape interval of Prometheus.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -116,17 +116,16 @@ impl QueueMonitor {
     /// Tells each internal shard which queues exist, so that it removes the state of the others after a day.
     async fn mark_orphans(&self) {
         let queues = &self.queues;
-        let internal = queues.internal_stream();
-        let Some(internal) = internal.filter(|_| queues.catalog.is_current()) else {
+        if queues.internal_stream().is_none() || !queues.catalog.is_current() {
             return;
-        };
+        }
         let snapshot = queues.catalog.snapshot();
         let ids = snapshot
             .queues()
             .map(|(_, queue)| Id::from(queue.id.to_bits()));
         let retain = Retain { ids: ids.collect() };
         // An ID selects its shard by the remainder, so these IDs reach each shard once.
-        for id in (0..internal.shards.len() as u128).map(QueueId::from_bits) {
+        for id in (0..STATE_STREAM.shard_count as u128).map(QueueId::from_bits) {
             let command = Command::Retain(retain.clone());
             if let Err(failure) = queues.send_to(id, Identity::default(), command).await {
                 debug!(%failure, "state of deleted queues not marked");

@@ -4,10 +4,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::InternalStream;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Queue, QueueStart, Shard, ShardStatus, Stream};
-use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::retention::trim_horizon;
 use anabranch_shard_api::ReadFrom;
 use futures_util::future::BoxFuture;
@@ -18,12 +16,8 @@ use tracing::{debug, info};
 
 use crate::api::QueueError;
 use crate::protocol::{Command, Cursor, Detail, Identity, Open, ShardCursor, Status};
-use crate::queues::{CONCURRENT_SHARDS, Queues, TIME_LIMIT, with_deadline};
+use crate::queues::{CONCURRENT_SHARDS, Queues, STATE_STREAM, TIME_LIMIT, with_deadline};
 
-const STATE_STREAM: InternalStream = InternalStream {
-    name: QUEUES_STREAM,
-    shard_count: 4,
-};
 /// `LATEST` means the time of creation if the queue is opened later than this, as it is after its state was lost.
 const OPENING_DELAY_MAX: Duration = Duration::from_mins(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);

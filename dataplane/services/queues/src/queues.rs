@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::Catalog;
+use anabranch_catalog::{Catalog, InternalStream};
 use anabranch_domain::catalog::{Queue, Shard, Stream};
 use anabranch_domain::names::QUEUES_STREAM;
-use anabranch_domain::{Backoff, QueueId, QueueUid};
+use anabranch_domain::{Backoff, QueueId, QueueUid, ShardId};
 use anabranch_process::{Clock, Entropy};
 use anabranch_shard_api::{ReadError, ShardClient, StateClient, StateError, StateRequest};
 use parking_lot::Mutex;
@@ -25,6 +25,11 @@ use crate::protocol::{
 use crate::receipt::Rejection;
 use crate::records::RecordCache;
 
+/// Replicates the state of all queues. It is never resharded, because the ID of a queue selects its shard.
+pub(crate) const STATE_STREAM: InternalStream = InternalStream {
+    name: QUEUES_STREAM,
+    shard_count: 4,
+};
 /// The time limit of a command with its retries. It is longer than an election.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(8);
 const SHARD_TIME_LIMIT: Duration = Duration::from_secs(10);
@@ -65,11 +70,10 @@ pub(crate) async fn with_deadline<T>(
     Ok(response.unwrap_or_else(|_| Err(ReadError::Unavailable("no response".to_owned())))?)
 }
 
-/// The shard of the internal stream that has the state of a queue. That stream is never resharded.
+/// The shard of the internal stream that has the state of a queue. `None` while the catalog lacks it, as before a recovery.
 pub(crate) fn state_shard(internal: &Stream, id: QueueId) -> Option<&Arc<Shard>> {
-    let position = id.to_bits().checked_rem(internal.shards.len() as u128)?;
-    let mut shards = internal.shards.values();
-    shards.nth(usize::try_from(position).ok()?)
+    let index = u32::try_from(id.to_bits() % STATE_STREAM.shard_count as u128).ok()?;
+    internal.shards.get(&ShardId::new(index).ok()?)
 }
 
 pub(crate) fn not_open() -> QueueError {
@@ -210,7 +214,7 @@ impl Queues {
             return Err(StateError::Unavailable(text));
         };
         let shard = state_shard(&internal, id)
-            .ok_or_else(|| StateError::Unavailable("it has no shard".to_owned()))?;
+            .ok_or_else(|| StateError::Unavailable("its shard is being recovered".to_owned()))?;
         let response = timeout_at(deadline, self.states.execute(&internal, shard, request))
             .await
             .map_err(|_| StateError::OutcomeUnknown("no response".to_owned()))??;
@@ -247,5 +251,38 @@ pub(crate) fn require_open(response: Response) -> Result<Response, QueueError> {
         Status::Open => Ok(response),
         Status::NotOpen => Err(not_open()),
         Status::Replaced => Err(QueueError::NotFound),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_domain::catalog::{Account, CreateStream, Snapshot};
+    use anabranch_domain::quota::Limits;
+    use anabranch_domain::{ShardUid, StreamUid, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_missing_shard_moves_no_queue_to_another_one() {
+        let account = Account::new(
+            "000000000000".parse().expect("an account"),
+            "us-east-1".parse().expect("a region"),
+        );
+        let create = CreateStream::new(
+            QUEUES_STREAM.parse().expect("a name"),
+            StreamUid::from_bits(1),
+            (0..4).map(ShardUid::from_bits).collect(),
+        );
+        let (snapshot, _) = Snapshot::new(account, Limits::unlimited())
+            .apply(&create.into(), Timestamp::from_secs(1_700_000_000))
+            .expect("created");
+        let mut internal = Stream::clone(&snapshot.streams[QUEUES_STREAM]);
+        internal.shards.remove(&ShardId::new(1).expect("an ID"));
+
+        let index_of = |id| Some(state_shard(&internal, QueueId::from_bits(id))?.id.index());
+        assert_eq!(
+            [4, 5, 6, 7].map(index_of),
+            [Some(0), None, Some(2), Some(3)]
+        );
     }
 }

@@ -168,7 +168,7 @@ impl World {
         });
         let world = Self::gateway_of(&cluster);
         world.create_stream(STREAM, 0..SHARDS);
-        world.create_stream(QUEUES_STREAM, 100..101);
+        world.create_stream(QUEUES_STREAM, 100..104);
         world.create_queue(QUEUE, attributes);
         world.open(QUEUE).await;
         world

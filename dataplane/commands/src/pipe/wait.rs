@@ -108,7 +108,6 @@ async fn wait_for(
     // How long after the start the next lag in records is measured at the earliest. The first one may be from before the start.
     let mut measured_after = None;
     let mut has_warned = false;
-    let mut was_held = false;
     let mut wants_current = expected == Expected::AnyPipe;
     loop {
         // The lag is compared with a duration, so the clock of this machine does not matter.
@@ -130,11 +129,9 @@ async fn wait_for(
             .as_ref()
             .filter(|pipe| pipe.mirror.is_none())
             .and_then(|pipe| pipe.lag);
-        // After a purge, a pipe may still hold records that are no lag. It counts them shortly after it has let them go.
+        // After a purge, a pipe may still hold records that are no lag. It counts them when it starts again.
         let is_held = pipe.as_ref().and_then(record_to_skip).is_some();
-        let holds_purged = (is_held || was_held) && lag.is_some_and(|lag| lag.records == 0);
-        was_held = is_held;
-        let measured = lag.filter(|_| !holds_purged);
+        let measured = lag.filter(|lag| !is_held || lag.records > 0);
         let phase = pipe.as_ref().and_then(|pipe| pipe.phase);
         let is_current = listed.is_current && phase == Some(PipePhase::Running);
         let is_past_start = measured

@@ -12,6 +12,8 @@ use anabranch_formats::Format;
 use anabranch_pipe_api::pipe_state::{PipeEntries, PipeLease};
 use anabranch_pipes_records::{DeliveryError, RunKind, Source};
 use anabranch_wire::shapes::StreamDescriptionSummary;
+use futures_util::TryFutureExt as _;
+use futures_util::future::try_join;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -130,9 +132,12 @@ impl PipeTask {
         let running = async {
             let Started { run, shards } = self.start_reporting_delay(&tasks, is_restart).await?;
             started = Some(Arc::clone(&run));
-            self.report.started(run.pipe().batch.window);
             self.report.starts.started(run.pipe());
-            shards.follow().await
+            let window = run.pipe().batch.window;
+            let reporting = shards
+                .counted_expired()
+                .map_ok(|()| self.report.started(window));
+            try_join(reporting, shards.follow()).await.map(drop)
         };
         if let Err(error) = tasks.unless_stopped(running).await.flatten() {
             tasks.fail(error);

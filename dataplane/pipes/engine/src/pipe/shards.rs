@@ -11,6 +11,7 @@ use anabranch_wire::shapes::Shard;
 use serde_json::Value;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
+use tokio_util::task::TaskTracker;
 
 use crate::deliver::lane::ShardHandle;
 use crate::deliver::route::{FileLane, Route};
@@ -71,6 +72,8 @@ pub(crate) struct Shards {
     twin: Option<Arc<Twin>>,
     /// Those of the shards that have not started.
     discarded: BTreeMap<Text, EarlierDiscards>,
+    /// The shards that have started, and have not looked for expired records yet.
+    first_checks: TaskTracker,
     /// The task of a shard sends its ID when it has finished the shard.
     ended_sender: mpsc::UnboundedSender<Text>,
     ended: mpsc::UnboundedReceiver<Text>,
@@ -113,6 +116,7 @@ impl Shards {
             sightings: Arc::default(),
             twin: None,
             discarded: BTreeMap::new(),
+            first_checks: TaskTracker::new(),
             ended_sender,
             ended,
         }
@@ -158,6 +162,17 @@ impl Shards {
         self.files = FileLane::start(&self.run, plan);
         self.read(ready);
         Ok(())
+    }
+
+    /// Waits until the records that expired before this run are in the stored counts. They are no lag, so a pipe that reported
+    /// any earlier that it runs would seem to have missed nothing.
+    pub(crate) fn counted_expired(&self) -> impl Future<Output = Result<(), Stop>> + use<> {
+        let (run, first_checks) = (Arc::clone(&self.run), self.first_checks.clone());
+        async move {
+            first_checks.close();
+            first_checks.wait().await;
+            run.journal.flush().await
+        }
     }
 
     /// Starts the children of the shards that end.
@@ -448,6 +463,7 @@ impl Shards {
                 shard: ready.shard,
                 position: ready.position,
                 expiry: ready.expiry,
+                first_check: Some(self.first_checks.token()),
                 resent: ready.resent,
                 placement: ready.placement,
                 late_copies: ready.late_copies,

@@ -12,6 +12,7 @@ use anabranch_wire::shapes::{ChildShard, Record};
 use anabranch_wire::{Aggregate, ErrorKind};
 use futures_util::StreamExt as _;
 use tokio::time::{sleep, timeout};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{info, warn};
 
 use crate::deliver::lane::ShardHandle;
@@ -49,6 +50,8 @@ pub(crate) struct ShardTask {
     pub(crate) position: Position,
     pub(crate) place: Place,
     pub(crate) expiry: Option<Expiry>,
+    /// Held until the records that expired before this run are counted.
+    pub(crate) first_check: Option<TaskTrackerToken>,
     /// Only for a mirror. The own server marks such aggregates.
     pub(crate) resent: Option<ResentMembers>,
     /// Only for a mirror.
@@ -90,6 +93,7 @@ impl ShardTask {
             // The next record shows the gap too.
             warn!(pipe = run.source.pipe, %error, "cannot look for expired records");
         }
+        self.first_check = None;
 
         let mut events = read(self.position.clone());
         let budget = share(&run);

@@ -10,7 +10,7 @@ use anabranch_wire::Aggregate;
 use anabranch_wire::shapes::Record;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::targets::Fate;
 use super::world::{KEYS, Link, World};
@@ -265,6 +265,30 @@ fn records_that_expire_during_a_pause_are_counted_once_despite_faults() {
             );
         });
     }
+}
+
+#[test]
+fn a_pipe_says_that_it_runs_only_when_its_expired_records_are_counted() {
+    in_paused_time(1, async {
+        let mut simulation = simulation(Kind::Database);
+        let world = Arc::clone(&simulation.world);
+        (world.facts().state).insert("paused/p".to_owned(), json!(true));
+        simulation.put_for(1).await;
+        simulation.start_worker();
+        sleep(Duration::from_mins(1)).await;
+        world.facts().shards[0].expired = 10;
+        world.facts().state.remove("paused/p");
+
+        let report = Arc::clone(&simulation.reports[0].lock()["p"]);
+        let running = async {
+            while !report.health().is_ready() {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        let waited = timeout(Duration::from_mins(1), running).await;
+        waited.expect("the pipe runs");
+        assert_eq!(report.totals.lock().sum().expired, 10);
+    });
 }
 
 #[test]

@@ -116,6 +116,15 @@ def test_tail_skips_no_record_when_its_first_iterator_expires(faulty, client):
             tail.kill()
 
 
+@pytest.mark.parametrize("flags", [(), ("--fan-out=audit",)])
+def test_tail_reads_to_the_end_after_an_internal_error(faulty, client, flags):
+    name = create(client)
+    client.put_record(StreamName=name, PartitionKey="a", Data=b"first")
+    output(faulty, "faults", "add", name, "error", "--operation=GetRecords", "--operation=SubscribeToShard", "--count=2")
+    assert output(faulty, "tail", name, "--from=trim-horizon", "--no-follow", *flags) == "first\n"
+    assert json.loads(output(faulty, "faults", "list", "-o", "json"))[-1]["Injected"] == 2
+
+
 def test_a_seed_decides_which_records_are_throttled(faulty, client):
     keys, outcomes = [str(number) for number in range(400)], []
     for seed in (1, 1, 2):

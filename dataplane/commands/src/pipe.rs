@@ -113,6 +113,8 @@ enum PipeCommand {
     /// sequence.
     Try(TryArgs),
     /// Pause a pipe, and wait until it has stopped. It keeps its position
+    ///
+    /// The exit code is 3 if the pipe has not stopped after 30 seconds.
     Pause(ControlArgs),
     /// Resume a paused pipe
     Resume(ControlArgs),

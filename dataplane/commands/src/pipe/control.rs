@@ -22,17 +22,20 @@ pub(super) async fn pause(args: &ControlArgs) -> Result<Outcome, Failure> {
         is_paused: Some(true),
         ..update_of(args)
     };
-    let outcome = send(args, &update, "pauses").await?;
+    let kinesis = args.client.connect()?;
+    let outcome = send(&kinesis, &update, "pauses").await?;
 
     // The user may be about to repair the target, so no batch may follow.
-    let kinesis = args.client.connect()?;
-    if let Ok(Some(_)) = status_of(&kinesis, args).await
-        && wait_for_status(&kinesis, args, has_stopped).await.is_none()
-    {
-        let name = &args.pipe;
+    let name = &args.pipe;
+    if status_if_permitted(&kinesis, args).await?.is_none() {
         print_message(&format!(
-            "{name} has not stopped yet, and may still deliver a batch: `anabranch status` shows its state"
+            "warning: {name} may still deliver a batch. To wait for it, the key needs kinesis:ListStreamConsumers for its stream"
         ));
+    } else if wait_for_status(&kinesis, args, has_stopped).await.is_none() {
+        print_message(&format!(
+            "warning: {name} has not stopped yet, and may still deliver a batch: `anabranch status` shows its state"
+        ));
+        return Ok(Outcome::Partly);
     }
     Ok(outcome)
 }
@@ -47,7 +50,7 @@ pub(super) async fn resume(args: &ControlArgs) -> Result<Outcome, Failure> {
         is_paused: Some(false),
         ..update_of(args)
     };
-    send(args, &update, "resumes").await
+    send(&args.client.connect()?, &update, "resumes").await
 }
 
 /// The status of the pipe, if the server lists it.
@@ -57,6 +60,17 @@ async fn status_of(kinesis: &Kinesis, args: &ControlArgs) -> Result<Option<Pipe>
         .pipes
         .into_iter()
         .find(|pipe| pipe.pipe_name == args.pipe))
+}
+
+/// Like [`status_of`], for a command that also works without the permission to list pipes.
+async fn status_if_permitted(
+    kinesis: &Kinesis,
+    args: &ControlArgs,
+) -> Result<Option<Pipe>, Failure> {
+    match status_of(kinesis, args).await {
+        Err(Failure::Call(error)) if error.is(ErrorKind::AccessDeniedException) => Ok(None),
+        listed => listed,
+    }
 }
 
 pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
@@ -85,7 +99,7 @@ pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> 
         skip_record: Some(record.clone()),
         ..update_of(args)
     };
-    let outcome = send(args, &update, &effect).await?;
+    let outcome = send(&kinesis, &update, &effect).await?;
 
     // Until the status names another record, the next `pipe skip` would only repeat this one.
     let has_passed = |pipe: &Pipe| record_to_skip(pipe) != Some(record);
@@ -119,18 +133,14 @@ pub(super) async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
         is_paused: has_paused.then_some(false),
         ..update_of(&args.control)
     };
-    send(&args.control, &update, &effect).await
+    send(&kinesis, &update, &effect).await
 }
 
 /// Pauses a running pipe, and waits until it has stopped. Returns whether it has paused the pipe.
 ///
 /// Until a running pipe notices a move, it would deliver records from after the new position, and then deliver them again.
 async fn pause_for_move(kinesis: &Kinesis, args: &ControlArgs) -> Result<bool, Failure> {
-    let pipe = match status_of(kinesis, args).await {
-        // The user may lack the permission to list pipes.
-        Err(Failure::Call(error)) if error.is(ErrorKind::AccessDeniedException) => None,
-        listed => listed?,
-    };
+    let pipe = status_if_permitted(kinesis, args).await?;
     if pipe.is_none_or(|pipe| pipe.is_paused || pipe.has_lost_worker) {
         return Ok(false);
     }
@@ -172,13 +182,12 @@ fn update_of(args: &ControlArgs) -> UpdatePipeInput {
 
 /// Sends `update`, and tells the user its `effect`.
 async fn send(
-    args: &ControlArgs,
+    kinesis: &Kinesis,
     update: &UpdatePipeInput,
     effect: &str,
 ) -> Result<Outcome, Failure> {
-    let kinesis = args.client.connect()?;
     let UpdatePipeOutput { is_unchanged } = kinesis.call(Operation::UPDATE_PIPE, update).await?;
-    let pipe = &args.pipe;
+    let pipe = &update.pipe_name;
     print_line(&match update.is_paused.filter(|_| is_unchanged) {
         Some(true) => format!("{pipe} is paused already"),
         Some(false) => format!(

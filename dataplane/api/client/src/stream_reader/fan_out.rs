@@ -18,7 +18,7 @@ use crate::{CallError, Kinesis, Position, Subscription, SubscriptionEnd};
 const SUBSCRIBE_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The client does not retry a subscription by itself. It retries other reads for about this time.
-const PATIENCE_MIN: Duration = Duration::from_secs(15);
+const RETRY_TIME_MIN: Duration = Duration::from_secs(15);
 
 /// Retries of a subscription that the service refuses because of another one.
 const RETRIES_MAX: u32 = 15;
@@ -60,7 +60,7 @@ pub(super) async fn read(
 ) -> Result<(), CallError> {
     let kinesis = Arc::clone(&context.kinesis);
     let mut subscriber = ShardSubscriber::new(kinesis, consumer_arn, shard, position);
-    subscriber.patience = context.patience.max(PATIENCE_MIN);
+    subscriber.patience = context.patience.max(RETRY_TIME_MIN);
     let mut progress = context.progress.clone();
     let mut requested = context.kinesis.server_now();
     loop {

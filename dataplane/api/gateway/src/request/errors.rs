@@ -204,6 +204,7 @@ pub(crate) fn from_change_error(refusal: &ChangeError, context: ErrorContext<'_>
             "Stream {stream} under account {account} has queues, so it can neither be deleted nor leave the on-demand mode. Keep the mode, or delete the queues with their progress first."
         )),
 
+        E::InternalStream { stream } => stream_not_found(stream.as_str(), account.as_str()),
         E::ShardNotFound { stream, shard } => {
             shard_not_found(shard, stream.as_str(), account.as_str())
         }

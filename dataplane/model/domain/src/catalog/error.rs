@@ -109,6 +109,8 @@ pub enum ChangeError {
     #[error("stream {stream} has queues")]
     StreamHasQueues { stream: StreamName },
 
+    #[error("stream {stream} stores the state of Anabranch, so it cannot be resharded")]
+    InternalStream { stream: StreamName },
     #[error("stream {stream} has no shard {shard}")]
     ShardNotFound { stream: StreamName, shard: ShardId },
     #[error("shard {shard} of stream {stream} is not open")]

@@ -470,3 +470,16 @@ fn invalid_boundaries_and_outdated_plans_are_refused() {
         })
     ));
 }
+
+#[test]
+fn an_internal_stream_is_not_resharded() {
+    let stream = crate::names::QUEUES_STREAM;
+    let mut catalog = Catalog::new();
+    catalog.create(stream, 4);
+    let refused = catalog.apply(ScaleStream {
+        stream: name(stream),
+        target: 8,
+        reason: String::new(),
+    });
+    assert!(matches!(refused, Err(ChangeError::InternalStream { .. })));
+}

@@ -49,8 +49,7 @@ impl MergeShards {
             shard: self.shard,
             adjacent: self.adjacent,
         };
-        begin_reshard(edit, stream, kind, &self.reason, now);
-        Ok(())
+        begin_reshard(edit, stream, kind, &self.reason, now)
     }
 
     fn find<'a>(&self, stream: &'a Stream, id: ShardId) -> Result<&'a Arc<Shard>, ChangeError> {

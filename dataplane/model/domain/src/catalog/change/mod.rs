@@ -179,7 +179,13 @@ fn begin_reshard(
     kind: ReshardKind,
     reason: &str,
     now: Timestamp,
-) {
+) -> Result<(), ChangeError> {
+    // The children of a shard would not get its replicated state.
+    if stream.name.is_internal() {
+        return Err(ChangeError::InternalStream {
+            stream: stream.name,
+        });
+    }
     let id = stream.next_reshard;
     stream.next_reshard = id.next();
     let mut reshard = Reshard {
@@ -200,6 +206,7 @@ fn begin_reshard(
     }
     edit.put_reshard(&mut stream, reshard);
     edit.put_stream(stream);
+    Ok(())
 }
 
 /// Checks the account's shard limit. An account above its limit may still remove shards.

@@ -94,8 +94,7 @@ impl ReplaceShards {
             removed: Vec::new(),
         };
         let reason = "Restored: all shards were replaced after a restore from a backup";
-        begin_reshard(edit, stream, kind, reason, now);
-        Ok(())
+        begin_reshard(edit, stream, kind, reason, now)
     }
 
     fn skip_ids(&self, stream: &mut Stream) -> Result<(), ChangeError> {

@@ -64,7 +64,6 @@ impl SetShardBoundaries {
         let more = u32::try_from(added.len().saturating_sub(removed.len())).unwrap_or(u32::MAX);
         check_shard_limit(edit, more)?;
         let kind = ReshardKind::Boundaries { added, removed };
-        begin_reshard(edit, stream, kind, &self.reason, now);
-        Ok(())
+        begin_reshard(edit, stream, kind, &self.reason, now)
     }
 }

@@ -58,7 +58,6 @@ impl SplitShard {
             new_starting_hash_key: self.new_starting_hash_key,
         };
         let stream = Stream::clone(stream);
-        begin_reshard(edit, stream, kind, &self.reason, now);
-        Ok(())
+        begin_reshard(edit, stream, kind, &self.reason, now)
     }
 }

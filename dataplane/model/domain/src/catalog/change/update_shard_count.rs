@@ -44,8 +44,7 @@ impl UpdateShardCount {
             },
             &self.reason,
             now,
-        );
-        Ok(())
+        )
     }
 
     fn check_target(&self, edit: &CatalogEdit, stream: &Stream) -> Result<(), ChangeError> {
@@ -96,8 +95,7 @@ impl ScaleStream {
             },
             &self.reason,
             now,
-        );
-        Ok(())
+        )
     }
 }
 

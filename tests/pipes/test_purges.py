@@ -52,6 +52,26 @@ def test_waiting_for_a_blocked_pipe_reports_its_purged_records(server, endpoint)
     assert waited.returncode == 3 and "2 records" in waited.stdout + waited.stderr
 
 
+@pytest.mark.parametrize("obstacle", ["pause", "window"])
+def test_waiting_reports_purged_records_that_the_pipe_has_not_noticed(server, endpoint, obstacle):
+    name = f"unnoticed-{obstacle}"
+    kinesis = create(server, name)
+    put(kinesis, name, "before the pipe")
+    output(server, "streams", "purge", name, "--yes")
+    batch = {"batch": {"window": "200s"}} if obstacle == "window" else {}
+    apply(server, manifests({name: {**batch, "to": {"webhook": {"url": endpoint.url}}}}))
+    output(server, "pipe", "wait", name)
+    if obstacle == "pause":
+        put(kinesis, name, "delivered")
+        output(server, "pipe", "wait", name)
+        output(server, "pipe", "pause", name)
+
+    put(kinesis, name, "first", "second")
+    output(server, "streams", "purge", name, "--yes")
+    waited = run(server, "pipe", "wait", name)
+    assert waited.returncode == 3 and "2 records" in waited.stderr
+
+
 def test_a_batch_that_waits_for_a_lock_is_not_committed_after_its_purge(server, postgres):
     name = "locked"
     kinesis = create(server, name)

@@ -43,7 +43,12 @@ pub(super) struct WaitArgs {
 
 pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
-    let pipe = wait_for(&kinesis, &args.pipe, args.wait, Expected::AnyPipe).await?;
+    let mut pipe = wait_for(&kinesis, &args.pipe, args.wait, Expected::AnyPipe).await?;
+    // Records that have expired or were purged are no lag, and the pipe may not have counted them yet.
+    let input = json!({ "CountMissedBy": args.pipe });
+    let listed: PipeList = kinesis.call(Operation::LIST_PIPES, &input).await?;
+    let counted = listed.pipes.iter().find(|it| it.pipe_name == args.pipe);
+    pipe.counts = counted.map_or(pipe.counts, |it| it.counts);
     print_line(&format!("{} has caught up", args.pipe))?;
     for difference in target_differences(&pipe) {
         print_message(&format!("warning: {difference}"));
@@ -129,7 +134,7 @@ async fn wait_for(
             .as_ref()
             .filter(|pipe| pipe.mirror.is_none())
             .and_then(|pipe| pipe.lag);
-        // After a purge, a pipe may still hold records that are no lag. It counts them when it starts again.
+        // A pipe may still hold records that are no lag, because they have expired or were purged.
         let is_held = pipe.as_ref().and_then(record_to_skip).is_some();
         let measured = lag.filter(|lag| !is_held || lag.records > 0);
         let phase = pipe.as_ref().and_then(|pipe| pipe.phase);

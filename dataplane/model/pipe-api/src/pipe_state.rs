@@ -21,6 +21,7 @@
 //!
 //! An entry that can have record content must be known to `pipe_content` of the gateway, which encrypts and withholds it.
 
+mod origin;
 mod sentence;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+pub use self::origin::{ORIGINS, PipeOrigin};
 pub use self::sentence::{StateSentence, error_without_content, single_line};
 pub use crate::dead_letters::HANDLED;
 use crate::dead_letters::LetterCounts;

@@ -18,7 +18,7 @@ use crate::application::{Application, Kind, Next, Position, applications};
 use crate::lease::{Checkpoint, ListedLease, leases};
 
 /// Shards that are asked at the same time.
-const CONCURRENCY: usize = 32;
+pub(crate) const CONCURRENCY: usize = 32;
 /// How far an arrival time may be ahead: clocks differ, and records arrive while the lags are measured.
 const SKEW_MAX: Duration = Duration::from_mins(1);
 

@@ -21,6 +21,7 @@ mod lag;
 mod lease;
 mod metrics;
 mod mirror;
+mod missed;
 mod monitor;
 mod positions;
 mod roles;
@@ -37,6 +38,7 @@ pub use lease::{
 };
 pub use metrics::ConsumerMetrics;
 pub use mirror::MirrorLag;
+pub use missed::missed_records;
 pub use monitor::ConsumerMonitor;
 pub use positions::{PositionCache, SiteConsumers};
 pub use roles::{POSITIONS_AGE_MAX_MILLIS, Roles, SiteRole};

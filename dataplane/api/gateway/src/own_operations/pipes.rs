@@ -1,17 +1,18 @@
 //! What pipes do, and how users control them: `ListPipes` and `UpdatePipe`. Their workers keep leases and positions with
 //! `ListPipeState` and `WritePipeState`.
 
-use anabranch_consumers::{ConsumerLag, Retention, Roles, measure};
+use anabranch_consumers::{ConsumerLag, Retention, Roles, leases, measure, missed_records};
 use anabranch_crds::desired_pipe::is_in_future;
 use anabranch_crds::refusal::RESET_TO_FUTURE;
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_pipe_api::failover::PositionKind;
 use anabranch_pipe_api::pipe_state::{
-    HANDLED, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, TOTALS,
-    UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
+    HANDLED, LEASES, ListPipeStateInput, ListPipeStateOutput, ORIGINS, PAUSED, PipeEntries,
+    PipeLease, PipeOrigin, TOTALS, UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
 };
 use anabranch_status::shapes::{Level, Pipe, PipeList};
-use anabranch_wire::{Action, ApiError};
+use anabranch_wire::versioned_json::decode;
+use anabranch_wire::{Action, ApiError, ErrorKind};
 use bytes::Bytes;
 use serde::Deserialize;
 
@@ -67,10 +68,12 @@ fn withhold_errors(access: &Access<'_>, entries: &mut PipeEntries) {
     pipe_content::withhold_from_reports(entries, may_read);
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 struct ListPipesInput {
     wants_current: bool,
+    /// A pipe whose count of expired records is to include those that it has not noticed yet.
+    count_missed_by: Option<String>,
 }
 
 /// Executes `ListPipes`. Only a single server knows all orders to its pipes, so a cluster always answers with the cached lags.
@@ -79,8 +82,19 @@ pub(super) async fn list_as_asked(
     access: &Access<'_>,
     body: &[u8],
 ) -> Result<PipeList, ApiError> {
-    let wants_current = parse::<ListPipesInput>(body).is_ok_and(|it| it.wants_current);
-    if !wants_current || services.pipes.is_none() || services.pipe_orders.may_be_pending() {
+    let input: ListPipesInput = parse(body).unwrap_or_default();
+    if let Some(name) = input.count_missed_by {
+        let mut pipes = visible(services, access, &[]).await?;
+        pipes.retain(|pipe| pipe.pipe_name == name);
+        for pipe in &mut pipes {
+            count_missed(services, pipe).await?;
+        }
+        return Ok(PipeList {
+            pipes,
+            is_current: false,
+        });
+    }
+    if !input.wants_current || services.pipes.is_none() || services.pipe_orders.may_be_pending() {
         return list(services, access).await;
     }
     let lags = measure(
@@ -95,6 +109,37 @@ pub(super) async fn list_as_asked(
         pipes: visible(services, access, &lags).await?,
         is_current: true,
     })
+}
+
+/// A pipe that is paused, or waits for the end of a batch window, does not see that its next records are gone.
+async fn count_missed(services: &Services, pipe: &mut Pipe) -> Result<(), ApiError> {
+    let snapshot = services.snapshot();
+    let Some(stream) = snapshot.streams.get(pipe.stream_name.as_str()) else {
+        return Ok(());
+    };
+    let name = &pipe.pipe_name;
+    let [lease_key, origin_key] = [LEASES, ORIGINS].map(|prefix| format!("{prefix}{name}"));
+    let stored = entries(services, &[&lease_key, &origin_key]).await?;
+    let lease = (stored.get(&lease_key)).and_then(|it| decode::<PipeLease>(&lease_key, it).ok());
+    let origin = (stored.get(&origin_key))
+        .and_then(|it| decode::<PipeOrigin>(&origin_key, it).ok())
+        .filter(|it| lease.is_some_and(|lease| it.is_current(lease.generation, &pipe.stream_name)));
+
+    let listed = leases(&snapshot, &*services.states).await;
+    let listed = listed.map_err(|error| tables_unavailable(&error))?;
+    let missed = missed_records(
+        &snapshot,
+        stream,
+        name,
+        &listed,
+        origin.as_ref(),
+        &*services.shards,
+    )
+    .await
+    .map_err(|error| ApiError::new(ErrorKind::ServiceUnavailable, error.to_string()))?;
+    let counts = pipe.counts.get_or_insert_default();
+    counts.expired = counts.expired.max(missed);
+    Ok(())
 }
 
 pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<PipeList, ApiError> {

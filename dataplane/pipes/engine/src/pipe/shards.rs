@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{Position, StreamStart, select_shards};
-use anabranch_pipe_api::pipe_state::{PIPE_POSITIONS, PipeLease, WINDOWS};
+use anabranch_pipe_api::pipe_state::{PIPE_POSITIONS, PipeLease, PipeOrigin, WINDOWS};
 use anabranch_wire::Text;
 use anabranch_wire::shapes::Shard;
 use serde_json::Value;
@@ -28,9 +28,7 @@ use crate::read::repeats::Twin;
 use crate::read::shard_task::ShardTask;
 use crate::run::{Run, within};
 use crate::state::pipe_state::PipeState;
-use crate::state::stored::{
-    AT_TIMESTAMP, PipeOrigin, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON,
-};
+use crate::state::stored::{AT_TIMESTAMP, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON};
 use crate::tasks::Stop;
 
 /// How often the positions of expired shards are removed.

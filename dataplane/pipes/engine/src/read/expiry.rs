@@ -12,7 +12,7 @@ use std::time::Duration;
 use anabranch_client::{CallError, Position, StreamStart, select_shards};
 use anabranch_crds::DesiredPipe;
 use anabranch_domain::{SequenceNumber, Timestamp};
-use anabranch_pipe_api::pipe_state::{LEASES, PipeEntries, PipeLease};
+use anabranch_pipe_api::pipe_state::{LEASES, ORIGINS, PipeEntries, PipeLease, PipeOrigin};
 use anabranch_wire::Text;
 use anabranch_wire::shapes::{Shard, StreamDescriptionSummary};
 use anabranch_wire::versioned_json::decode;
@@ -26,8 +26,8 @@ use crate::model::assignment::parse_start;
 use crate::progress::ledger::Ledger;
 use crate::run::Run;
 use crate::run::services::Services;
-use crate::state::pipe_state::{ORIGINS, PipeState};
-use crate::state::stored::{PipeOrigin, input_key};
+use crate::state::pipe_state::PipeState;
+use crate::state::stored::input_key;
 use crate::status::report::PipeReport;
 use crate::tasks::Stop;
 
@@ -166,7 +166,11 @@ pub(crate) async fn load(
     let key = format!("{ORIGINS}{}", pipe.name);
     let stored = state.entry(&key).await?;
     let origin = stored.and_then(|value| decode::<PipeOrigin>(&key, &value).ok());
-    Ok(origin.filter(|origin| origin.generation == lease.generation && origin.is_of(pipe)))
+    let name = match &pipe.source {
+        Some(source) => &format!("{}@{}", source.stream_name(), source.region()),
+        None => &pipe.stream,
+    };
+    Ok(origin.filter(|origin| origin.is_current(lease.generation, name)))
 }
 
 /// Looks for the expired records of one shard.

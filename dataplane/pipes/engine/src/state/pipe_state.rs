@@ -14,8 +14,9 @@ use anabranch_pipe_api::failover::{PIPE_ROLES, Role, SOURCE_CONSUMERS};
 pub(crate) use anabranch_pipe_api::pipe_state::TOTALS;
 use anabranch_pipe_api::pipe_state::{
     COLUMNS, DISCARDED, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
-    ListPipeStateInput, ListPipeStateOutput, PAUSED, PIPE_POSITIONS, PipeEntries, PipeLease,
-    REPLAYS, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput, WritePipeStateOutput,
+    ListPipeStateInput, ListPipeStateOutput, ORIGINS, PAUSED, PIPE_POSITIONS, PipeEntries,
+    PipeLease, REPLAYS, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput,
+    WritePipeStateOutput,
 };
 use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
 use anabranch_wire::shapes::Shard;
@@ -34,8 +35,6 @@ use crate::state::stored::{
 /// `revision/PIPE` for the owner, and `revision/PIPE/SHARE` for the other workers: a random number that each write of their
 /// progress replaces.
 pub(crate) const REVISIONS: &str = "revision/";
-/// `origin/PIPE`: a [`crate::state::stored::PipeOrigin`].
-pub(crate) const ORIGINS: &str = "origin/";
 /// `witnesses/PIPE`: the [`Witnesses`] of a mirror.
 pub(crate) const WITNESSES: &str = "witnesses/";
 

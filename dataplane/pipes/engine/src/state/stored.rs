@@ -284,40 +284,6 @@ impl Identity {
     }
 }
 
-/// Where the records of a pipe began when it was created or moved. Only for counting those that expire unread.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PipeOrigin {
-    /// The generation of the lease.
-    pub generation: u64,
-    /// See [`PositionBuilder::stream`].
-    pub stream: String,
-    /// The highest shard ID at that time.
-    pub newest: String,
-    /// The ordinal of the first record in each shard that can have one.
-    pub ordinals: BTreeMap<String, u64>,
-}
-
-impl PipeOrigin {
-    /// False if the manifest names another stream by now.
-    pub(crate) fn is_of(&self, pipe: &DesiredPipe) -> bool {
-        let name = match &pipe.source {
-            Some(source) => &format!("{}@{}", source.stream_name(), source.region()),
-            None => &pipe.stream,
-        };
-        self.stream.split(':').nth(1) == Some(name)
-    }
-
-    /// The ordinal of the pipe's first record in a shard, or `None` if the shard has no record for the pipe. All records of later shards
-    /// and streams are for the pipe.
-    pub(crate) fn first(&self, stream: &str, shard: &str) -> Option<u64> {
-        if stream != self.stream {
-            return Some(0);
-        }
-        let stored = self.ordinals.get(shard).copied();
-        stored.or((*shard > *self.newest).then_some(0))
-    }
-}
-
 /// Creates the positions that a worker stores for the shards of one stream.
 #[derive(Clone, Debug)]
 pub(crate) struct PositionBuilder {
@@ -390,7 +356,7 @@ impl PositionBuilder {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_pipe_api::pipe_state::StoredPipeHealth;
+    use anabranch_pipe_api::pipe_state::{PipeOrigin, StoredPipeHealth};
     use anabranch_pipes_targets::ShardWindow;
     use serde::de::DeserializeOwned;
     use serde_json::json;

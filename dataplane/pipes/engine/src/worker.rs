@@ -689,6 +689,7 @@ impl Worker {
             lease: &lease,
             uid: pipe.uid.as_deref(),
             health: report.stored(configured),
+            is_paused,
             now,
         };
         let TakeOutcome::Taken(layout) = self.state.take(name, takeover).await? else {

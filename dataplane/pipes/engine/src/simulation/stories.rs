@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_pipe_api::dead_letters::{Handled, LetterCounts};
-use anabranch_pipe_api::pipe_state::WORKERS;
+use anabranch_pipe_api::pipe_state::{PipePhase, WORKERS};
 use anabranch_wire::Aggregate;
 use anabranch_wire::shapes::Record;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ use super::{Kind, Scenario, Simulation, in_paused_time, is_nightly};
 use crate::configured::ConfiguredPipe;
 use crate::model::assignment::next_lease;
 use crate::progress::journal::Owner;
-use crate::state::pipe_state::PipeState;
+use crate::state::pipe_state::{PipeState, TakeOutcome, Takeover};
 use crate::tasks::Stop;
 
 fn simulation(kind: Kind) -> Simulation {
@@ -281,7 +281,7 @@ fn a_pipe_says_that_it_runs_only_when_its_expired_records_are_counted() {
 
         let report = Arc::clone(&simulation.reports[0].lock()["p"]);
         let running = async {
-            while !report.health().is_ready() {
+            while report.health().phase != PipePhase::Running {
                 sleep(Duration::from_millis(1)).await;
             }
         };
@@ -335,6 +335,30 @@ fn a_worker_writes_its_end_only_if_it_has_had_a_pipe() {
         simulation.stop_workers().await;
         assert_eq!(simulation.entry(&busy), Value::Null);
     });
+}
+
+#[test]
+fn only_a_worker_that_knows_of_a_pause_takes_the_pipe() {
+    for is_paused in [false, true] {
+        in_paused_time(1, async {
+            let world = World::new(Scenario::of(1));
+            (world.facts().state).insert("paused/p".to_owned(), json!(true));
+            let worker = "w".to_owned();
+            let store = Arc::new(Link { world, worker });
+            let takeover = Takeover {
+                before: None,
+                lease: &next_lease("w", Some("TrimHorizon"), 0, None, 0),
+                layout: None,
+                uid: None,
+                health: Value::Null,
+                is_paused,
+                now: 0,
+            };
+            let outcome = PipeState { store }.take("p", takeover).await;
+            let is_taken = matches!(outcome.expect("an answer"), TakeOutcome::Taken(_));
+            assert_eq!(is_taken, is_paused);
+        });
+    }
 }
 
 #[test]

@@ -142,6 +142,8 @@ pub(crate) struct Takeover<'a> {
     pub layout: Option<Layout>,
     pub uid: Option<&'a str>,
     pub health: Value,
+    /// Whether the worker will not start the pipe.
+    pub is_paused: bool,
     /// Milliseconds since 1970.
     pub now: i64,
 }
@@ -157,7 +159,7 @@ pub(crate) struct StoredLease<'a> {
 pub(crate) enum TakeOutcome {
     /// The worker has the lease. A pipe on one worker has no layout.
     Taken(Option<Layout>),
-    /// The lease has changed since it was read.
+    /// The lease has changed since it was read, or the pipe was paused.
     Conflict,
 }
 
@@ -292,6 +294,7 @@ impl PipeState {
             layout,
             uid,
             health,
+            is_paused,
             now,
         } = takeover;
         let key = |prefix: &str| format!("{prefix}{pipe}");
@@ -326,7 +329,11 @@ impl PipeState {
             (key(HEALTH), json!(health)),
         ]);
 
-        let conditions = PipeEntries::from([(key(LEASES), expected)]);
+        let mut conditions = PipeEntries::from([(key(LEASES), expected)]);
+        if !is_paused {
+            // `pipe pause` does not wait for a pipe without a worker.
+            conditions.insert(key(PAUSED), Value::Null);
+        }
         if layout.is_some() {
             // The shards of unfinished files have to stay together.
             let mut conditions = conditions.clone();

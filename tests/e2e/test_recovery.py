@@ -380,6 +380,10 @@ def test_lease_tables_come_back_with_their_first_use(installation: Installation)
 
     assert dynamodb.get_item(**table, Key=key, ConsistentRead=True)["Item"] == item
     installation.until("it is told", lambda: events(installation, name).get("RecoveredFromVolumes"))
+
+    # A request waits for the recovery also if the stream still exists.
+    installation.kubectl("delete", "shards", "--selector", f"anabranch.dev/stream={name}")
+    assert dynamodb.get_item(**table, Key=key, ConsistentRead=True)["Item"] == item
     dynamodb.delete_table(**table)
 
 

@@ -465,7 +465,8 @@ def test_one_command_takes_fifty_streams_that_were_created_together(tmp_path):
 
             source.link.silence()
             started = time.monotonic()
-            plans = json.loads(target.run("failover", "-o", "json"))
+            # Warnings can follow the JSON, because the jump of the clocks looks like a backlog of the mirrors.
+            plans, _ = json.JSONDecoder().raw_decode(target.run("failover", "-o", "json"))
             print(f"the failover of 50 streams took {time.monotonic() - started:.1f} s")
             assert [len(it["Steps"]) for it in plans] == [1] * 50
             assert [target.process(f"app-{stream}", stream) for stream in streams] == waiting

@@ -214,7 +214,7 @@ impl Queues {
             return Err(StateError::Unavailable(text));
         };
         let shard = state_shard(&internal, id)
-            .ok_or_else(|| StateError::Unavailable("its shard is being recovered".to_owned()))?;
+            .ok_or_else(|| StateError::Unavailable("its shard is missing".to_owned()))?;
         let response = timeout_at(deadline, self.states.execute(&internal, shard, request))
             .await
             .map_err(|_| StateError::OutcomeUnknown("no response".to_owned()))??;

@@ -1,4 +1,4 @@
-//! Counts the records that have expired or were purged behind the position of a pipe.
+//! Counts the records that have expired or were purged before a pipe has processed them.
 //!
 //! They are no lag, and the pipe counts them only when it reads on. Until then, it seems to have processed everything.
 
@@ -21,15 +21,18 @@ pub async fn missed_records(
     shards: &dyn ShardClient,
 ) -> Result<u64, ReadError> {
     let all = applications(snapshot, leases);
-    let Some(application) = all.iter().find(|it| {
-        it.kind == Kind::Pipe && it.name == pipe && it.streams.iter().any(|it| it.uid == stream.uid)
-    }) else {
+    let found = all.iter().find(|application| {
+        let reads_stream = application.streams.iter().any(|it| it.uid == stream.uid);
+        application.kind == Kind::Pipe && application.name == pipe && reads_stream
+    });
+    let Some(application) = found else {
         return Ok(0);
     };
 
-    let (account, created) = (&snapshot.account.id, stream.created.as_secs());
+    let account = &snapshot.account.id;
+    let created = stream.created.as_secs();
     let stream_key = format!("{account}:{}:{created}", stream.name);
-    let mut counts = Vec::new();
+    let mut requests = Vec::new();
     for (id, position) in application.positions(stream) {
         let checkpoint = application.leases.get(&id).map(|it| Checkpoint::of(it));
         let next = match (checkpoint, position.next) {
@@ -38,14 +41,16 @@ pub async fn missed_records(
             // The records that were gone before the pipe began are not its own.
             _ => origin.and_then(|origin| origin.first(&stream_key, &id.to_string())),
         };
-        counts.extend(next.map(|next| gone_from(stream, position.shard, next, shards).boxed()));
+        if let Some(next) = next {
+            requests.push(gone_from(stream, position.shard, next, shards).boxed());
+        }
     }
     let expired_shards = application.leases.iter().filter(|(id, lease)| {
         !stream.shards.contains_key(*id) && Checkpoint::of(lease) != Checkpoint::ShardEnd
     });
     let expired_shards = expired_shards.count() as u64;
-    let counts = stream::iter(counts).buffer_unordered(CONCURRENCY);
-    let counts: Vec<u64> = counts.try_collect().await?;
+    let answers = stream::iter(requests).buffer_unordered(CONCURRENCY);
+    let counts: Vec<u64> = answers.try_collect().await?;
     Ok(counts.iter().sum::<u64>() + expired_shards)
 }
 

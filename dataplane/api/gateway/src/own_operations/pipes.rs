@@ -118,7 +118,8 @@ async fn count_missed(services: &Services, pipe: &mut Pipe) -> Result<(), ApiErr
         return Ok(());
     };
     let name = &pipe.pipe_name;
-    let [lease_key, origin_key] = [LEASES, ORIGINS].map(|prefix| format!("{prefix}{name}"));
+    let lease_key = format!("{LEASES}{name}");
+    let origin_key = format!("{ORIGINS}{name}");
     let stored = entries(services, &[&lease_key, &origin_key]).await?;
     let lease = (stored.get(&lease_key)).and_then(|it| decode::<PipeLease>(&lease_key, it).ok());
     let origin = (stored.get(&origin_key))

@@ -162,10 +162,11 @@ impl Shards {
         Ok(())
     }
 
-    /// Waits until the records that expired before this run are in the stored counts. They are no lag, so a pipe that reported
-    /// any earlier that it runs would seem to have missed nothing.
+    /// Waits until the records that expired before this run are in the stored counts. They are not part of the lag, so until
+    /// then the pipe would seem to have missed nothing.
     pub(crate) fn counted_expired(&self) -> impl Future<Output = Result<(), Stop>> + use<> {
-        let (run, first_checks) = (Arc::clone(&self.run), self.first_checks.clone());
+        let run = Arc::clone(&self.run);
+        let first_checks = self.first_checks.clone();
         async move {
             first_checks.close();
             first_checks.wait().await;

@@ -17,6 +17,7 @@ BEGIN, END = "<!-- report: make autoscale-report -->", "<!-- end of report -->"
 OURS = "Anabranch"
 BASELINE = "Mean load"
 RETRIES = ", with retries"
+WHOLE_FIGURES = ("resolved_p50_secs", "resolved_p99_secs", "reshards_per_day", "open_shards", "closed_shards", "delay_max_secs")
 COLOURS = {
     OURS: "#1f6f8b",
     BASELINE: "#6fb7a0",
@@ -58,12 +59,14 @@ def line(row: dict) -> str:
     cells = [
         row["scenario"] if row["rule"] == OURS else "",
         f"{bold}{row['rule']}{bold}",
-        f"{bold}{score['throttled_percent']:.3f}{bold}",
-        f"{score['resolved_p50_secs']:.0f}",
-        f"{score['resolved_p99_secs']:.0f}",
-        *(f"{score[figure]:,.0f}" for figure in ("reshards_per_day", "open_shards", "closed_shards", "delay_max_secs")),
+        f"{bold}{two_digits(score['throttled_percent'], places_max=3)}{bold}",
+        *(two_digits(score[figure], places_max=0) for figure in WHOLE_FIGURES),
     ]
     return "| " + " | ".join(cells) + " |"
+
+
+def two_digits(value: float, places_max: int) -> str:
+    return f"{float(f'{round(value, places_max):.2g}'):,g}"
 
 
 #: A scenario, its figure as text, and whether that meets the aim.

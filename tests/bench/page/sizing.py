@@ -23,8 +23,7 @@ CONSUMERS = 2
 def page(text: str, run: Run) -> str:
     rule = (
         "[An ordinary day](../reference/performance.md#an-ordinary-day) has the CPU time of each kind of work. Multiply it by "
-        "how often the work occurs in a second, and plan twice the sum. If a shard gets four puts a second, a subscription to it "
-        "costs less than one poll a second."
+        "how often the work occurs in a second, and plan twice the sum."
     )
     return replace(text, SECTION, "\n\n".join((HEAD, paragraph(rule), paragraph(example(run.replicated)))) + "\n\n")
 

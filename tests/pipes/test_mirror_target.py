@@ -92,6 +92,25 @@ def test_a_missing_target_gets_the_settings_of_the_source_and_a_manifest_adopts_
     assert sizes(here, target) == [6, 1100 << 10]
 
 
+@pytest.mark.nightly
+def test_a_running_mirror_follows_a_longer_retention_and_the_encryption_of_its_source(site, server):
+    """It takes a minute, which is the pause between two comparisons."""
+    there, here, name = owner(site), k.client(server), k.unique_name("mirror")
+    source = {"arn": create(there, name, 1), "endpoint": site.endpoint}
+    apply(server, manifest(name, source))
+    assert run(server, "pipe", "wait", name, "--wait", "40s").returncode == 0
+    there.increase_stream_retention_period(StreamName=name, RetentionPeriodHours=168)
+    k.wait_active(there, name)
+    there.start_stream_encryption(StreamName=name, EncryptionType="KMS", KeyId="alias/aws/kinesis")
+
+    def settings():
+        target = summary(here, name)
+        return target["RetentionPeriodHours"], target.get("KeyId")
+
+    eventually(lambda: settings() == (168, "alias/aws/kinesis"), seconds=150, what="the new settings", details=settings)
+    eventually(lambda: not differences(server, name), what="a status without differences")
+
+
 def test_each_difference_is_named_before_a_record_is_blocked(site, server):
     name, source = demanding_source(site)
     here = k.client(server)

@@ -25,7 +25,8 @@ use anabranch_wire::Text;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
-use self::description::{Landmark, SourceDescription};
+use self::description::Landmark;
+pub(crate) use self::description::SourceDescription;
 use self::quota::Account;
 use self::target::check_target;
 pub(crate) use self::target::identify_target;
@@ -96,6 +97,10 @@ impl SourceWatch {
         };
         watch.report(None);
         watch
+    }
+
+    pub(crate) fn description(&self) -> Arc<SourceDescription> {
+        Arc::clone(&self.source)
     }
 
     pub(crate) async fn run(mut self) -> Result<(), Stop> {

@@ -48,7 +48,7 @@ impl Landmark {
 }
 
 /// The last description of the stream that a run reads.
-pub(super) struct SourceDescription {
+pub(crate) struct SourceDescription {
     run: Arc<Run>,
     quota: Arc<Account>,
     last: Mutex<StreamDescriptionSummary>,
@@ -67,7 +67,7 @@ impl SourceDescription {
         }
     }
 
-    pub(super) fn last(&self) -> StreamDescriptionSummary {
+    pub(crate) fn last(&self) -> StreamDescriptionSummary {
         self.last.lock().clone()
     }
 

@@ -9,6 +9,7 @@ use anabranch_wire::ErrorKind;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
+use crate::mirror::SourceDescription;
 use crate::run::Run;
 use crate::tasks::Stop;
 
@@ -28,6 +29,7 @@ fn streams_with_copies(pipe: &DesiredPipe) -> Vec<&String> {
 pub(super) async fn keep_protected(
     run: Arc<Run>,
     mut source: StreamDescriptionSummary,
+    mirrored: Option<Arc<SourceDescription>>,
 ) -> Result<(), Stop> {
     let pipe = run.pipe();
     let streams = streams_with_copies(pipe);
@@ -51,10 +53,10 @@ pub(super) async fn keep_protected(
                 }
             }
             sleep(INTERVAL).await;
-            // Descriptions of a mirror's source have a quota, and its status shows a later difference.
-            if pipe.source.is_none()
-                && let Ok(summary) = run.services.summary(&pipe.stream).await
-            {
+            // Descriptions of a mirror's source have a quota, so its tasks share them.
+            if let Some(mirrored) = &mirrored {
+                source = mirrored.last();
+            } else if let Ok(summary) = run.services.summary(&pipe.stream).await {
                 source = summary;
             }
         }

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use anabranch_client::Position;
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::copy_mark::OriginId;
 use anabranch_formats::Format;
 use anabranch_pipe_api::pipe_state::{PipeEntries, PipeLease};
@@ -25,7 +27,9 @@ use crate::memory::budget::Budget;
 use crate::mirror::creation::create_target;
 use crate::mirror::positions::{carry_positions, search_originals};
 use crate::mirror::quota::DescribeQuotas;
-use crate::mirror::{SourceWatch, identify_target, read_failure, returned_copies};
+use crate::mirror::{
+    SourceDescription, SourceWatch, identify_target, read_failure, returned_copies,
+};
 use crate::model::assignment::parse_start;
 use crate::model::intake::Intake;
 use crate::model::retry::RETRY_BACKOFF;
@@ -226,28 +230,10 @@ impl PipeTask {
         let run = self.open(&input, Arc::new(journal), tasks).await?;
 
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
-        if let Some(source) = &pipe.source {
-            create_target(&run, &input.summary).await?;
-            identify_target(&run, &input.summary).await?;
-            returned_copies::decide(&run)
-                .await
-                .map_err(|error| read_failure(pipe, error))?;
-            let quota = self.quotas.of(source);
-            tasks.spawn(SourceWatch::new(&run, quota, input.summary.clone(), &start).run());
-            tasks.spawn(search_originals(Arc::clone(&run)));
-            if input.summary.origin_id.is_some() {
-                let origin = OriginTask {
-                    configured: Arc::clone(&self.configured),
-                    lease: self.lease.clone(),
-                    state: self.state.clone(),
-                    services: Arc::clone(&run.services),
-                    report: Arc::clone(&self.report),
-                };
-                origin.once(&input.summary).await;
-                run.standby_gate.close();
-                tasks.spawn(carry_positions(Arc::clone(&run)));
-            }
-        }
+        let mirrored = match &pipe.source {
+            Some(source) => Some(self.start_mirror(&run, source, &input, &start).await?),
+            None => None,
+        };
         let mut shards = Shards::new(
             Arc::clone(&run),
             self.state.clone(),
@@ -278,11 +264,43 @@ impl PipeTask {
                 state: self.state.clone(),
                 orders: self.replay.clone(),
             };
-            tasks.spawn(keep_protected(Arc::clone(&run), input.summary));
+            tasks.spawn(keep_protected(Arc::clone(&run), input.summary, mirrored));
             tasks.spawn(discards::keep_up(Arc::clone(&run), self.state.clone()));
             tasks.spawn(replays.run(Arc::clone(&run)));
         }
         Ok(Started { run, shards })
+    }
+
+    /// Prepares the target of a mirror, and starts the tasks that only a mirror has.
+    async fn start_mirror(
+        &self,
+        run: &Arc<Run>,
+        source: &PipeSource,
+        input: &Input,
+        start: &Position,
+    ) -> Result<Arc<SourceDescription>, Stop> {
+        create_target(run, &input.summary).await?;
+        identify_target(run, &input.summary).await?;
+        returned_copies::decide(run)
+            .await
+            .map_err(|error| read_failure(run.pipe(), error))?;
+        let watch = SourceWatch::new(run, self.quotas.of(source), input.summary.clone(), start);
+        let description = watch.description();
+        run.tasks.spawn(watch.run());
+        run.tasks.spawn(search_originals(Arc::clone(run)));
+        if input.summary.origin_id.is_some() {
+            let origin = OriginTask {
+                configured: Arc::clone(&self.configured),
+                lease: self.lease.clone(),
+                state: self.state.clone(),
+                services: Arc::clone(&run.services),
+                report: Arc::clone(&self.report),
+            };
+            origin.once(&input.summary).await;
+            run.standby_gate.close();
+            run.tasks.spawn(carry_positions(Arc::clone(run)));
+        }
+        Ok(description)
     }
 
     async fn input(&self) -> Result<Input, Stop> {

@@ -56,7 +56,7 @@ impl PipeMetrics {
             )?,
             expired: counter(
                 "anabranch_pipe_records_expired_total",
-                "Records that the retention deleted before the pipe read them. A loss of unknown size adds 1",
+                "Records that expired or were purged before the pipe read them. A loss of unknown size adds 1",
             )?,
             unreadable: counter(
                 "anabranch_pipe_records_unreadable_total",

@@ -92,7 +92,9 @@ fn of_store(why: &Unwritable) -> ServerProblem {
     let advice = match (why.error.is_retryable(), why.needs_restart) {
         (true, true) => "Raise the limit of open files or of memory. Writes then continue.",
         (true, false) => "Add disk space or quota. Writes then continue.",
-        (false, true) => "Check the disk, and restart the process.",
+        (false, true) => {
+            "Check the disk. Writes continue after a restart, which is automatic for a shard pod."
+        }
         (false, false) => {
             "The file system accepts no changes. Stop the process, repair the file system, and start it again."
         }

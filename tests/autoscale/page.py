@@ -66,7 +66,10 @@ def line(row: dict) -> str:
 
 
 def two_digits(value: float, places_max: int) -> str:
-    return f"{float(f'{round(value, places_max):.2g}'):,g}"
+    """With at most `places_max` decimal places, so that a count stays whole."""
+    rounded = round(value, places_max)
+    significant = float(f"{rounded:.2g}")
+    return f"{significant:,g}"
 
 
 #: A scenario, its figure as text, and whether that meets the aim.

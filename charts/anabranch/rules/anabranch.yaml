@@ -128,7 +128,7 @@ groups:
           or sum by (cluster, namespace, pipe) (anabranch_pipe_records_expired_total unless anabranch_pipe_records_expired_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
-          summary: 'Records expired before pipe {{ $labels.pipe }} read them'
+          summary: 'Records expired or were purged before pipe {{ $labels.pipe }} read them'
           runbook: docs/runbooks/pipe-records-expired.md
           console: '/console/pipes'
       - alert: AnabranchMirrorLag

@@ -444,7 +444,7 @@ data:
               or sum by (cluster, namespace, pipe) (anabranch_pipe_records_expired_total unless anabranch_pipe_records_expired_total offset 1h) > 0
             labels: {severity: warning}
             annotations:
-              summary: 'Records expired before pipe {{ $labels.pipe }} read them'
+              summary: 'Records expired or were purged before pipe {{ $labels.pipe }} read them'
               runbook: docs/runbooks/pipe-records-expired.md
               console: '/console/pipes'
           - alert: AnabranchMirrorLag
@@ -1612,7 +1612,7 @@ spec:
         app.kubernetes.io/part-of: anabranch
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
-        checksum/config: 54c0bfda99f528299ee25c81bbecaa75fc34c1e79035bc5076ec5a20044f5abd
+        checksum/config: ac10c68fcb2889efefbefb0e6a37b15a9a849089665f82f1fe5484e9c31fe7ac
     spec:
       automountServiceAccountToken: false
       securityContext:

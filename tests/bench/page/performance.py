@@ -66,6 +66,7 @@ STEADY = tuple(
     for shards in ROWS[row]
     for quantity in (P50, P99)
 )
+STEADY_CPU = Line(f"{steady_rate(80):,} records/s, 80 shards: CPU time for a record", CPU, "paced", 80)
 
 
 def page(template: str, run: Run) -> str:
@@ -77,7 +78,7 @@ def page(template: str, run: Run) -> str:
         resources=resources(single),
         put_record=beside(replicated, PUT_RECORD, NATS),
         batches=beside(replicated, PUT_RECORDS, KAFKA, KAFKA_TLS),
-        steady_rates_and_reads=beside(replicated, (*STEADY, BACKLOG, PLAIN_BACKLOG), KAFKA),
+        steady_rates_and_reads=beside(replicated, (STEADY_CPU, *STEADY, BACKLOG, PLAIN_BACKLOG), KAFKA),
         backlog=f"{BACKLOG_RECORDS:,}",
         ordinary_day=day.section(replicated),
         consumers=consumers(replicated),

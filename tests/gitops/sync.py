@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -14,6 +15,8 @@ from e2e.installation import Installation
 from harness.waiting import eventually
 
 SERVER_SIDE = ("--server-side", "--force-conflicts", "--field-manager=argocd-controller", "--filename=-")
+#: `kubectl diff` reads an object, and then applies it as a dry run. This line shows that someone wrote it in between.
+CONCURRENT_WRITE = re.compile(r"^\+  resourceVersion:", re.MULTILINE)
 
 
 def annotation(manifest: dict, name: str) -> str:
@@ -59,7 +62,7 @@ class Sync:
 
         def sync_and_ask() -> object:
             manifests = [manifest for desired in self._desired.values() for manifest in desired]
-            self._kubectl(manifests, "diff", *SERVER_SIDE)
+            self._require_no_difference(manifests)
             self._kubectl(manifests, "apply", *SERVER_SIDE)
             self.rounds += 1
             return question()
@@ -85,9 +88,19 @@ class Sync:
         self._kubectl(manifests, "apply", *SERVER_SIDE)
         self._desired[application] = manifests
 
+    def _require_no_difference(self, manifests: list[dict]) -> None:
+        def undisturbed_diff() -> subprocess.CompletedProcess[str] | None:
+            done = self._run_kubectl(manifests, "diff", *SERVER_SIDE)
+            return None if CONCURRENT_WRITE.search(done.stdout) else done
+
+        done = eventually(undisturbed_diff, what="a diff during which no object changes")
+        assert done.returncode == 0, done.stdout + done.stderr
+
     def _kubectl(self, manifests: list[dict], *arguments: str) -> None:
-        """A failure shows the standard output too, which has the differences."""
+        done = self._run_kubectl(manifests, *arguments)
+        assert done.returncode == 0, done.stderr
+
+    def _run_kubectl(self, manifests: list[dict], *arguments: str) -> subprocess.CompletedProcess[str]:
         kubectl = self.installation.cluster.kubectl
         command = [kubectl.program, f"--kubeconfig={kubectl.kubeconfig}", *arguments]
-        done = subprocess.run(command, input=yaml.safe_dump_all(manifests), capture_output=True, text=True, timeout=240)
-        assert done.returncode == 0, done.stdout + done.stderr
+        return subprocess.run(command, input=yaml.safe_dump_all(manifests), capture_output=True, text=True, timeout=240)

@@ -89,18 +89,15 @@ class Sync:
         self._desired[application] = manifests
 
     def _require_no_difference(self, manifests: list[dict]) -> None:
+        kubectl = self.installation.cluster.kubectl
+        command = [kubectl.program, f"--kubeconfig={kubectl.kubeconfig}", "diff", *SERVER_SIDE]
+
         def undisturbed_diff() -> subprocess.CompletedProcess[str] | None:
-            done = self._run_kubectl(manifests, "diff", *SERVER_SIDE)
+            done = subprocess.run(command, input=yaml.safe_dump_all(manifests), capture_output=True, text=True, timeout=240)
             return None if CONCURRENT_WRITE.search(done.stdout) else done
 
         done = eventually(undisturbed_diff, what="a diff during which no object changes")
         assert done.returncode == 0, done.stdout + done.stderr
 
     def _kubectl(self, manifests: list[dict], *arguments: str) -> None:
-        done = self._run_kubectl(manifests, *arguments)
-        assert done.returncode == 0, done.stderr
-
-    def _run_kubectl(self, manifests: list[dict], *arguments: str) -> subprocess.CompletedProcess[str]:
-        kubectl = self.installation.cluster.kubectl
-        command = [kubectl.program, f"--kubeconfig={kubectl.kubeconfig}", *arguments]
-        return subprocess.run(command, input=yaml.safe_dump_all(manifests), capture_output=True, text=True, timeout=240)
+        self.installation.cluster.kubectl(*arguments, "--timeout=240s", stdin=yaml.safe_dump_all(manifests))

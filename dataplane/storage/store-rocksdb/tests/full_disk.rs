@@ -1,12 +1,13 @@
 //! Full and read-only disks. Mounting the small test disks needs root. Without it, the tests print `SKIPPED` and pass.
 
+use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anabranch_domain::ShardUid;
 use anabranch_store::keys::LogKey;
@@ -20,6 +21,8 @@ use crate::support::{append, entry, log_key, write};
 
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 100_000;
+/// This environment variable is set in a process that runs only one test.
+const ALONE: &str = "ANABRANCH_TEST_ALONE";
 
 /// A mounted directory, unmounted when dropped.
 struct Mount {
@@ -28,8 +31,14 @@ struct Mount {
 }
 
 impl Mount {
-    /// A disk of 64 MiB, or `None` if this process cannot mount.
+    /// A disk of 64 MiB, or `None` if this process cannot mount, or if the calling test has passed in a process of its own.
+    ///
+    /// A child process of another test has all files open until it executes its program, and so keeps the space of deleted ones.
     fn small() -> Option<Self> {
+        if env::var_os(ALONE).is_none() {
+            run_this_test_alone();
+            return None;
+        }
         Self::new(&["-t", "tmpfs", "-o", "size=64m", "tmpfs"])
     }
 
@@ -53,6 +62,18 @@ impl Drop for Mount {
             .arg(&self.path)
             .status();
     }
+}
+
+fn run_this_test_alone() {
+    let thread = thread::current();
+    let alone = Command::new(env::current_exe().expect("this binary"))
+        .args(["--exact", "--nocapture", thread.name().expect("the test's")])
+        .env(ALONE, "1")
+        .output()
+        .expect("a process");
+    eprint!("{}", String::from_utf8_lossy(&alone.stderr));
+    let report = String::from_utf8_lossy(&alone.stdout);
+    assert!(report.contains("ok. 1 passed"), "{report}");
 }
 
 fn options(reserve_bytes: u64) -> RocksOptions {
@@ -93,25 +114,6 @@ fn trim(store: &RocksStore, end: u64) {
     set.put_critical(Family::Raft, b"purged", end.to_string());
     write(store, set);
     store.release().expect("released");
-}
-
-/// A deleted file keeps its space while it is open, and a child process of another test has all files open until it executes its
-/// program.
-fn wait_for_free_space(store: &RocksStore) {
-    let deadline = Instant::now() + Duration::from_secs(10);
-    loop {
-        let usage = store.usage().expect("readable");
-        if usage.reserve == Reserve::Intact {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{usage:?}");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// Truncates the file, which frees its space at once, even if a child process of another test has the file open.
-fn truncate(filler: &Path) {
-    fs::write(filler, b"").expect("ours");
 }
 
 /// Counts refused write sets.
@@ -165,7 +167,7 @@ fn puts_below_the_reserve_are_refused_until_a_trim_frees_space() {
         first = acknowledged - 20;
         end = acknowledged;
         trim(&store, first);
-        wait_for_free_space(&store);
+        assert_eq!(store.usage().expect("readable").reserve, Reserve::Intact);
         store.admits(1).expect("there is free space again");
     }
     drop(store);
@@ -195,7 +197,7 @@ fn the_state_of_consumers_uses_a_part_of_the_reserve() {
     assert!(store.usage().expect("readable").free_bytes > MIB);
     assert!(store.unwritable().is_none());
     trim(&store, end);
-    wait_for_free_space(&store);
+    assert_eq!(store.usage().expect("readable").reserve, Reserve::Intact);
     store
         .admits(1)
         .expect("the rest of the reserve was enough for a trim");
@@ -230,7 +232,7 @@ fn a_disk_filled_by_other_files_loses_nothing_and_recovers() {
         Box::new(move |result| sender.send(result).expect("waited for")),
     );
     assert!(receiver.try_recv().is_err(), "the disk is full");
-    truncate(&filler);
+    fs::remove_file(&filler).expect("ours");
     receiver
         .recv()
         .expect("done is always called")
@@ -260,7 +262,7 @@ fn a_disk_that_is_full_at_the_end_of_a_segment_recovers() {
     // The store is idle between these two.
     store.release().expect("nothing to release");
     store.release().expect("nothing to release");
-    truncate(&filler);
+    fs::remove_file(&filler).expect("ours");
     append(&store, 1, 0, &vec![1; VALUE_BYTES]).expect("puts work again");
 }
 
@@ -281,7 +283,7 @@ fn a_flush_that_found_the_disk_full_needs_less_space_than_a_memtable() {
     });
     let waited = trimmed.recv_timeout(Duration::from_secs(1));
     waited.expect_err("the flush has no space");
-    truncate(&filler);
+    fs::remove_file(&filler).expect("ours");
     let waited = trimmed.recv_timeout(Duration::from_mins(2));
     waited.expect("the flush is repeated");
     append(&*store, 1, 30, &vec![1; VALUE_BYTES]).expect("puts work again");
@@ -308,7 +310,7 @@ fn a_store_on_a_full_disk_can_be_closed_and_reopened() {
         .recv()
         .expect("done is always called")
         .expect_err("the disk is full");
-    truncate(&filler);
+    fs::remove_file(&filler).expect("ours");
     let store = RocksStore::open(&disk.path, &options(0)).expect("the same store");
     assert_whole(&store, 0, end);
 }
@@ -373,7 +375,7 @@ fn a_store_without_a_free_byte_starts_and_trims_again_and_again() {
         let store = RocksStore::open(&disk.path, &options).expect("the ballast makes room");
         trim(&store, first);
         assert_whole(&store, first, end);
-        truncate(&filler);
+        fs::remove_file(&filler).expect("ours");
         store.release().expect("the ballast is back");
     }
 }

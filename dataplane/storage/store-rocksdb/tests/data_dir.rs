@@ -5,7 +5,7 @@ use std::fs;
 use anabranch_store::{Family, Store, StoreError, WriteSet};
 use anabranch_store_rocksdb::{FORMAT, RocksOptions, RocksStore, needs_migration};
 
-use crate::support::append;
+use crate::support::{append, is_alone, run_this_test_alone};
 
 fn open(dir: &std::path::Path) -> Result<RocksStore, StoreError> {
     RocksStore::open(dir, &RocksOptions::default())
@@ -125,18 +125,10 @@ fn an_incomplete_format_file_is_rewritten() {
 #[test]
 fn opening_does_not_read_the_data() {
     // The counter of read bytes belongs to the process, so it would include what other tests read meanwhile.
-    let alone = std::process::Command::new(std::env::current_exe().expect("this binary"))
-        .args(["--exact", "data_dir::opening_process", "--ignored"])
-        .output()
-        .expect("a process");
-    let report = String::from_utf8_lossy(&alone.stdout);
-    assert!(report.contains("ok. 1 passed"), "{report}");
-}
-
-#[cfg(target_os = "linux")]
-#[test]
-#[ignore = "another test starts it in a separate process"]
-fn opening_process() {
+    if !is_alone() {
+        run_this_test_alone();
+        return;
+    }
     let dir = tempfile::tempdir().expect("a temporary directory");
     let small = RocksOptions {
         segment_bytes: 1 << 20,

@@ -1,6 +1,5 @@
 //! Full and read-only disks. Mounting the small test disks needs root. Without it, the tests print `SKIPPED` and pass.
 
-use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,12 +16,10 @@ use anabranch_store::{
 use anabranch_store_rocksdb::{Inspection, ReserveSize, RocksOptions, RocksStore};
 use tempfile::TempDir;
 
-use crate::support::{append, entry, log_key, write};
+use crate::support::{append, entry, is_alone, log_key, run_this_test_alone, write};
 
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 100_000;
-/// This environment variable is set in a process that runs only one test.
-const ALONE: &str = "ANABRANCH_TEST_ALONE";
 
 /// A mounted directory, unmounted when dropped.
 struct Mount {
@@ -32,10 +29,9 @@ struct Mount {
 
 impl Mount {
     /// A disk of 64 MiB, or `None` if this process cannot mount, or if the calling test has passed in a process of its own.
-    ///
-    /// A child process of another test has all files open until it executes its program, and so keeps the space of deleted ones.
     fn small() -> Option<Self> {
-        if env::var_os(ALONE).is_none() {
+        // A child process of another test has all files open until it executes its program, and so keeps the space of deleted ones.
+        if !is_alone() {
             run_this_test_alone();
             return None;
         }
@@ -62,18 +58,6 @@ impl Drop for Mount {
             .arg(&self.path)
             .status();
     }
-}
-
-fn run_this_test_alone() {
-    let thread = thread::current();
-    let alone = Command::new(env::current_exe().expect("this binary"))
-        .args(["--exact", "--nocapture", thread.name().expect("the test's")])
-        .env(ALONE, "1")
-        .output()
-        .expect("a process");
-    eprint!("{}", String::from_utf8_lossy(&alone.stderr));
-    let report = String::from_utf8_lossy(&alone.stdout);
-    assert!(report.contains("ok. 1 passed"), "{report}");
 }
 
 fn options(reserve_bytes: u64) -> RocksOptions {

@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::mpsc;
 
 use anabranch_domain::ShardUid;
@@ -170,4 +171,25 @@ fn files(dir: &Path) -> BTreeSet<(OsString, u64)> {
         .filter_map(Result::ok)
         .map(|entry| (entry.file_name(), length(&entry)))
         .collect()
+}
+
+const ALONE: &str = "ANABRANCH_TEST_ALONE";
+
+/// Whether [`run_this_test_alone`] has started this process.
+pub(crate) fn is_alone() -> bool {
+    std::env::var_os(ALONE).is_some()
+}
+
+/// Runs the calling test in a process of its own, and fails unless it passes there.
+pub(crate) fn run_this_test_alone() {
+    let thread = std::thread::current();
+    let test = thread.name().expect("the thread has the name of its test");
+    let alone = Command::new(std::env::current_exe().expect("this binary"))
+        .args(["--exact", test, "--nocapture"])
+        .env(ALONE, "1")
+        .output()
+        .expect("a process");
+    eprint!("{}", String::from_utf8_lossy(&alone.stderr));
+    let report = String::from_utf8_lossy(&alone.stdout);
+    assert!(report.contains("ok. 1 passed"), "{report}");
 }
